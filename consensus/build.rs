@@ -4,15 +4,15 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo::rerun-if-changed=proto");
     let descriptors = protox::compile(["dnc/raft/v1/raft.proto", "dnc/raft/v1/record.proto"], ["proto"])?;
     tonic_prost_build::configure()
-        // Taken out of what was received, not copied.
+        // `Bytes` shares the receive buffer instead of copying from it.
         .bytes(".dnc.raft.v1.Entry.command")
-        // It holds commands, which may hold personal data: see `src/wire.rs`.
+        // Commands may contain personal data, so `src/wire.rs` implements a redacting `Debug`.
         .skip_debug([".dnc.raft.v1.Entry"])
         .compile_fds(descriptors)?;
-    // Nobody should wait for that without knowing why.
+    // Explain why the build is slow when there is no prebuilt RocksDB.
     println!("cargo::rerun-if-env-changed=ROCKSDB_LIB_DIR");
     if cfg!(target_os = "linux") && std::env::var_os("ROCKSDB_LIB_DIR").is_none() {
-        println!("cargo::warning=RocksDB is compiled file by file, in ten times the time: see tools/rocksdb.sh");
+        println!("cargo::warning=compiling RocksDB file by file, which takes 10 times as long: see tools/rocksdb.sh");
     }
     Ok(())
 }

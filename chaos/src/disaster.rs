@@ -1,35 +1,36 @@
-//! What an operator does and waits for after losing a zone or the whole cluster.
+//! The operator's recovery steps after the loss of a zone or of the whole cluster.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use dnc_proto::v1::{ClusterStatus, RestoreBackupRequest};
-use dnc_tests::cluster::{Cluster, Contact, Credentials, Place, Places, READY_LIMIT, Victim};
+use dnc_tests::cluster::{Cluster, ClusterEnv, Credentials, Placement, ProcessRef, READY_TIMEOUT, RouterEndpoint};
 use dnc_tests::history::Moment;
-use dnc_tests::numbers::Numbers;
+use dnc_tests::numbers::TestNumbers;
 use dnc_tests::process::Role;
 use dnc_tests::wait::until;
-use dnc_tests::workload::{Load, Routers, Workload};
+use dnc_tests::workload::{ClusterTarget, Workload, WorkloadConfig};
 use jiff::Timestamp;
 
-use crate::nemesis::HEAL_LIMIT;
-use crate::say;
+use crate::nemesis::RECOVERY_TIMEOUT;
+use crate::print_line;
 
-/// The most that losing the cluster may lose.
-const MAX_WINDOW: Duration = Duration::from_secs(60);
+/// The longest period of writes that may be missing after a restore.
+const MAX_LOSS_WINDOW: Duration = Duration::from_secs(60);
 
-/// These places, with each voter in the zone of the node with its index, and with these settings.
-pub struct ZonedVoters<'a>(pub &'a mut dyn Places, pub &'static [(&'static str, &'static str)]);
+/// Wraps an environment to put each meta voter in the zone of the node with the same index, and to give the voters
+/// extra environment variables.
+pub struct ZonedVoters<'a>(pub &'a mut dyn ClusterEnv, pub &'static [(&'static str, &'static str)]);
 
-impl Places for ZonedVoters<'_> {
-    fn place(&mut self, process: Victim, data: &Path) -> Result<Place> {
-        let mut place = self.0.place(process, data)?;
+impl ClusterEnv for ZonedVoters<'_> {
+    fn place(&mut self, process: ProcessRef, data_dir: &Path) -> Result<Placement> {
+        let mut placement = self.0.place(process, data_dir)?;
         if process.role == Role::Meta {
-            place.around.variables.push(("DNC_ZONE".into(), format!("zone-{}", process.index)));
-            place.around.variables.extend(self.1.iter().map(|(name, value)| ((*name).into(), (*value).into())));
+            placement.options.env_vars.push(("DNC_ZONE".into(), format!("zone-{}", process.index)));
+            placement.options.env_vars.extend(self.1.iter().map(|(name, value)| ((*name).into(), (*value).into())));
         }
-        Ok(place)
+        Ok(placement)
     }
 
     fn binary(&self) -> Result<PathBuf> {
@@ -42,30 +43,36 @@ impl Places for ZonedVoters<'_> {
 }
 
 /// Loads the usual lists, as a nightly job would. The cluster may reject them.
-pub async fn list_job(cluster: &mut Cluster) -> Result<()> {
-    cluster.wait_ready(READY_LIMIT).await?;
-    let loaded = cluster.import(&Numbers::for_clients(Load::default().clients as usize).list_files()).await;
-    say(if loaded.is_ok() { "    the lists were loaded" } else { "    the lists were rejected" });
+pub async fn run_list_job(cluster: &mut Cluster) -> Result<()> {
+    cluster.wait_ready(READY_TIMEOUT).await?;
+    let loaded =
+        cluster.import(&TestNumbers::for_clients(WorkloadConfig::default().clients as usize).list_files()).await;
+    print_line(if loaded.is_ok() { "    the lists were loaded" } else { "    the lists were rejected" });
     Ok(())
 }
 
-/// Restores the cluster that was lost at a moment, sends the printed window again, and confirms.
-pub async fn restore(cluster: &Cluster, workload: &Workload, lost: Moment) -> Result<()> {
-    let client = Contact::client(&cluster.contacts())?;
-    let request = RestoreBackupRequest { place: cluster.backup_place(), latest: true, ..Default::default() };
+/// Restores the cluster that was lost at `lost_at`, resends the writes that the restore reports as possibly missing,
+/// and confirms the restore.
+pub async fn restore(cluster: &Cluster, workload: &Workload, lost_at: Moment) -> Result<()> {
+    let client = RouterEndpoint::client(&cluster.router_endpoints())?;
+    let request = RestoreBackupRequest { place: cluster.backup_url(), latest: true, ..Default::default() };
     let through: Timestamp = client.restore_backup(request, |_| {}).await?.complete_through.parse()?;
-    let ago = u64::try_from(Timestamp::now().duration_since(through).as_nanos())?;
-    // The time is printed in milliseconds, and a client hears of a write after the shard has it.
-    let from = Moment(workload.now().0.saturating_sub(ago + 10_000_000));
-    ensure!(lost.since(from) < MAX_WINDOW, "the restore may lack {:?}", lost.since(from));
-    let resent = workload.resend(&Routers::new(&cluster.contacts())?, from..lost).await?;
-    say(&format!("    the window was {:.1} s; {resent} suppressions were sent again", lost.since(from).as_secs_f64()));
+    let age_ns = u64::try_from(Timestamp::now().duration_since(through).as_nanos())?;
+    // Add a 10 ms margin: the reported time has millisecond precision, and a client sees a write's acknowledgment after
+    // the shard has it.
+    let from = Moment(workload.now().0.saturating_sub(age_ns + 10_000_000));
+    ensure!(lost_at.since(from) < MAX_LOSS_WINDOW, "the restore may lack {:?}", lost_at.since(from));
+    let resent = workload.resend(&ClusterTarget::new(&cluster.router_endpoints())?, from..lost_at).await?;
+    print_line(&format!(
+        "    the window was {:.1} s; {resent} suppressions were sent again",
+        lost_at.since(from).as_secs_f64()
+    ));
     client.confirm_restore().await?;
     Ok(())
 }
 
-/// Waits until a lost zone's replicas are rebuilt, which the status must not call healthy.
-pub async fn rebuilt(cluster: &Cluster) -> Result<()> {
+/// Waits until a lost zone's replicas are rebuilt in another. The status must report that placement as unhealthy.
+pub async fn wait_zone_rebuilt(cluster: &Cluster) -> Result<()> {
     wait_for(cluster, "the zone's replicas to be rebuilt in another", |status| {
         let is_crowded = status.problems.iter().any(|problem| problem.what.contains("has too many replicas"));
         is_crowded && !status.healthy && status.shards_under_replicated == 0
@@ -73,20 +80,23 @@ pub async fn rebuilt(cluster: &Cluster) -> Result<()> {
     .await
 }
 
-/// Waits until the status says that any zone may be lost.
-pub async fn spread(cluster: &Cluster) -> Result<()> {
+/// Waits until the status reports that the cluster can survive the loss of any zone.
+pub async fn wait_zone_tolerant(cluster: &Cluster) -> Result<()> {
     wait_for(cluster, "the cluster to tolerate the loss of any zone", |status| {
         status.healthy
-            && status.zone_tolerance.as_ref().is_some_and(|it| it.includes_voters && it.critical_zones.is_empty())
+            && status
+                .zone_tolerance
+                .as_ref()
+                .is_some_and(|tolerance| tolerance.includes_voters && tolerance.critical_zones.is_empty())
     })
     .await
 }
 
-async fn wait_for(cluster: &Cluster, what: &str, holds: fn(&ClusterStatus) -> bool) -> Result<()> {
-    let client = Contact::client(&cluster.contacts())?;
-    until(HEAL_LIMIT, what, || async {
+async fn wait_for(cluster: &Cluster, description: &str, condition: fn(&ClusterStatus) -> bool) -> Result<()> {
+    let client = RouterEndpoint::client(&cluster.router_endpoints())?;
+    until(RECOVERY_TIMEOUT, description, || async {
         let status = client.cluster_status().await?;
-        Ok((status.plan.is_none() && holds(&status)).then_some(()))
+        Ok((status.plan.is_none() && condition(&status)).then_some(()))
     })
     .await
 }

@@ -1,16 +1,15 @@
-//! `dnc-chaos`: what the cluster promises, tried to breaking.
+//! `dnc-chaos`: injects faults into a real cluster and verifies that its guarantees hold.
 //!
-//! A scenario ([`scenarios`]) is a list of acts ([`plan`]) that a seed completes. [`run`] performs
-//! them on a real cluster ([`nemesis`]) that lives in network namespaces ([`world`]) behind a shim for
-//! disk and clock ([`disk`]), while clients of the test kit check and write. What they saw is
-//! judged ([`verdict`]) and written down ([`results`]). It changes nothing in the product and looks
-//! into it only to see who leads, and at the end, to compare replicas.
+//! A scenario ([`scenarios`]) turns a seed into a list of actions ([`plan`]). [`run`] has the fault injector
+//! ([`nemesis`]) perform them while test clients check numbers and write opt-outs. The cluster runs in network
+//! namespaces ([`world`]), with a preloaded shim for disk and clock faults ([`disk`]). The clients' history is then
+//! validated ([`verdict`]) and saved ([`results`]). The product is unmodified, and its internals are inspected only to
+//! find the leaders and, at the end, to compare replicas.
 
 mod audit;
+mod concurrent_op;
 mod disaster;
 mod disk;
-mod figures;
-mod meanwhile;
 mod moves;
 mod mutants;
 mod nemesis;
@@ -19,6 +18,7 @@ mod plan;
 mod results;
 mod run;
 mod scenarios;
+mod stats;
 mod verdict;
 mod workloads;
 mod world;
@@ -31,11 +31,11 @@ use anyhow::{Context, Result, bail};
 use clap::{Parser, Subcommand};
 use tokio::signal::unix::{SignalKind, signal};
 
-use self::meanwhile::Meanwhile;
+use self::concurrent_op::ConcurrentOp;
 use self::scenarios::Scenario;
 use self::verdict::Outcome;
 
-/// Hurts a cluster on purpose, and checks that it keeps its promises.
+/// Injects faults into a cluster and verifies that its guarantees hold.
 #[derive(Parser)]
 #[command(name = "dnc-chaos", version, about, max_term_width = 100)]
 struct Args {
@@ -45,138 +45,141 @@ struct Args {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Start a cluster, put load on it, do a scenario to it round after round, and judge. Needs root.
+    /// Start a cluster, repeat a fault scenario under load, and validate the results. Requires root.
     ///
-    /// Exit code 0: every promise was looked at and kept. 1: one was broken, or the cluster did not heal.
-    /// 2: a fault could not be done, or a promise not be looked at.
+    /// Exit code 0: every guarantee was checked and held. 1: a guarantee was broken, or the cluster did not recover. 2:
+    /// a fault could not be injected, or a guarantee could not be checked.
     Run {
-        /// What is done: one by its name (see `list`), `all`, or `smoke` for the few that every change is tried with.
+        /// A scenario name (see `list`), `all`, or `smoke` for the short set to run on every change.
         #[arg(long)]
         scenario: String,
-        /// Decides everything that is left to chance; chosen and printed if it is not given.
+        /// Seed for all random choices. By default, a random seed is chosen and printed.
         #[arg(long)]
         seed: Option<u64>,
-        /// How long each scenario is repeated, about; once at least.
+        /// Approximate time to repeat each scenario. At least one round always runs.
         #[arg(long, default_value_t = 1.0)]
         minutes: f64,
-        /// What operators do meanwhile. With several scenarios, those that cannot go with it are left out.
+        /// An operation to run during the faults. `all` and `smoke` skip scenarios that conflict with it.
         #[arg(long, value_enum, default_value_t)]
-        meanwhile: Meanwhile,
-        /// Where verdicts, histories and reports go.
+        meanwhile: ConcurrentOp,
+        /// Output directory for verdicts, histories and reports.
         #[arg(long, default_value = "chaos-results")]
         results: PathBuf,
-        /// Keep the data and logs of the cluster, also when all went well.
+        /// Keep the cluster's data and logs even if the run passes.
         #[arg(long)]
         keep: bool,
         /// Run the cluster without TLS and API keys.
         #[arg(long)]
         insecure: bool,
-        /// Run the cluster without an audit log. With several scenarios, those that need one are left out.
+        /// Run the cluster without an audit log. `all` and `smoke` skip scenarios that need one.
         #[arg(long)]
         unaudited: bool,
     },
-    /// Plant bugs, one after the other, and see which scenario finds each of them, within how many seeds. Needs root, and
-    /// a binary that was built with the feature `planted-bugs`, named by DNC_TESTS_BINARY (`make chaos-mutants`).
+    /// Enable each planted bug in turn, and report which scenario finds it and after how many seeds. Requires root, and
+    /// DNC_TESTS_BINARY set to a binary built with the `planted-bugs` feature (`make chaos-mutants`).
     ///
-    /// Exit code 0: every bug was found, and the scenarios that found them hold without it. 1: not so.
+    /// Exit code 0: every bug was found, and the scenarios that found them pass without bugs. 1: otherwise.
     Mutants {
-        /// One bug by its name; all of them if it is not given.
+        /// Test only this bug. By default, all bugs are tested.
         #[arg(long)]
         bug: Option<String>,
-        /// Seeds that are tried for each scenario, from 1 on.
+        /// Number of seeds to try per scenario, starting at 1.
         #[arg(long, default_value_t = 3)]
         seeds: u64,
-        /// Where the table and the verdicts go.
+        /// Output directory for the summary table and the verdicts.
         #[arg(long, default_value = "mutant-results")]
         results: PathBuf,
-        /// Do not try the scenarios without a bug.
+        /// Skip the control runs without a bug.
         #[arg(long)]
         without_control: bool,
     },
-    /// Say which scenarios there are, and what each one shows.
+    /// List the scenarios and what each one verifies.
     List,
 }
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    let done = match Args::parse().command {
+    let result = match Args::parse().command {
         Command::List => {
             let scenarios: Vec<_> = scenarios::all().collect();
             let width = scenarios.iter().map(|scenario| scenario.name.len()).max().unwrap_or(0);
             for scenario in scenarios {
-                say(&format!("{:<width$}  {}", scenario.name, scenario.proves));
+                print_line(&format!("{:<width$}  {}", scenario.name, scenario.proves));
             }
             return ExitCode::SUCCESS;
         }
-        Command::Run { scenario, seed, minutes, meanwhile, results, keep, insecure, unaudited } => {
+        Command::Run { scenario, seed, minutes, meanwhile: concurrent_op, results, keep, insecure, unaudited } => {
             let options = CommonOptions {
                 seed: seed.unwrap_or_else(rand::random),
                 minutes,
-                meanwhile,
+                concurrent_op,
                 results,
                 keep,
                 secured: !insecure,
                 audited: !unaudited,
             };
-            // Whoever is interrupted drops what it holds: processes end, namespaces go.
+            // An interrupt drops the run, which kills its processes and deletes its namespaces.
             tokio::select! {
-                done = run_all(&scenario, &options) => done,
+                result = run_all(&scenario, &options) => result,
                 error = interrupted() => Err(error),
             }
         }
         Command::Mutants { bug, seeds, results, without_control } => {
-            let options = mutants::HuntOptions { bug, seeds, results, control: !without_control };
+            let options = mutants::MutantOptions { bug, seeds, results, control: !without_control };
             tokio::select! {
-                done = mutants::hunt(&options) => done,
+                result = mutants::test_bugs(&options) => result,
                 error = interrupted() => Err(error),
             }
         }
     };
-    match done {
+    match result {
         Ok(Outcome::Held) => ExitCode::SUCCESS,
         Ok(Outcome::Broken) => ExitCode::from(1),
         Ok(Outcome::NotTried) => ExitCode::from(2),
         Err(error) => {
-            say(&format!("{error:#}"));
+            print_line(&format!("{error:#}"));
             ExitCode::from(2)
         }
     }
 }
 
-/// What is the same for all scenarios of a call.
+/// Options shared by all scenarios of one invocation.
 struct CommonOptions {
     seed: u64,
     minutes: f64,
-    meanwhile: Meanwhile,
+    concurrent_op: ConcurrentOp,
     results: PathBuf,
     keep: bool,
     secured: bool,
     audited: bool,
 }
 
-/// One scenario or several, each on a cluster of its own; the worst outcome.
+/// Runs each selected scenario on a new cluster, and returns the worst outcome.
 async fn run_all(name: &str, options: &CommonOptions) -> Result<Outcome> {
-    let CommonOptions { seed, meanwhile, keep, secured, audited, .. } = *options;
-    let length = Duration::try_from_secs_f64(options.minutes * 60.0).context("--minutes")?;
-    let goes_with =
-        |scenario: &&Scenario| (audited || !scenario.needs_audit) && meanwhile.around(scenario.acts(seed)).is_some();
+    let CommonOptions { seed, concurrent_op, keep, secured, audited, .. } = *options;
+    let duration = Duration::try_from_secs_f64(options.minutes * 60.0).context("--minutes")?;
+    let is_compatible = |scenario: &&Scenario| {
+        (audited || !scenario.needs_audit) && concurrent_op.wrap(scenario.first_round(seed)).is_some()
+    };
     let chosen: Vec<&'static Scenario> = match name {
-        "all" => scenarios::all().filter(goes_with).collect(),
-        "smoke" => scenarios::all().filter(|scenario| scenario.smoke).filter(goes_with).collect(),
-        one => vec![scenarios::named(one).with_context(|| format!("there is no scenario {one}: see dnc-chaos list"))?],
+        "all" => scenarios::all().filter(is_compatible).collect(),
+        "smoke" => scenarios::all().filter(|scenario| scenario.smoke).filter(is_compatible).collect(),
+        single => vec![
+            scenarios::by_name(single).with_context(|| format!("there is no scenario {single}: see dnc-chaos list"))?,
+        ],
     };
     let mut outcomes = Vec::new();
     for scenario in chosen {
-        let name = meanwhile.of(scenario.name);
-        let folder = run::folder(&options.results, &name, seed);
+        let name = concurrent_op.run_name(scenario.name);
+        let output_dir = run::output_dir(&options.results, &name, seed);
         let options = run::RunOptions {
             scenario,
-            meanwhile,
+            concurrent_op,
             seed,
-            length,
-            folder,
+            duration,
+            output_dir,
             bug: None,
-            calm: run::CALM,
+            baseline: run::BASELINE,
             keep,
             secured,
             audited,
@@ -184,15 +187,15 @@ async fn run_all(name: &str, options: &CommonOptions) -> Result<Outcome> {
         let outcome = match run::run(&options).await {
             Ok(results) => results.verdict.outcome,
             Err(error) => {
-                say(&format!("  {error:#}"));
+                print_line(&format!("  {error:#}"));
                 Outcome::NotTried
             }
         };
         outcomes.push((name, outcome));
     }
     if outcomes.len() > 1 {
-        say("");
-        outcomes.iter().for_each(|(name, outcome)| say(&format!("{name:<28}{outcome:?}")));
+        print_line("");
+        outcomes.iter().for_each(|(name, outcome)| print_line(&format!("{name:<28}{outcome:?}")));
     }
     let any = |wanted| outcomes.iter().any(|(_, outcome)| *outcome == wanted);
     let worst = [Outcome::Broken, Outcome::NotTried].into_iter().find(|outcome| any(*outcome));
@@ -200,20 +203,19 @@ async fn run_all(name: &str, options: &CommonOptions) -> Result<Outcome> {
 }
 
 async fn interrupted() -> anyhow::Error {
-    let waiting = async {
-        let mut end = signal(SignalKind::terminate())?;
+    let wait_for_signal = async {
+        let mut sigterm = signal(SignalKind::terminate())?;
         tokio::select! {
-            options = tokio::signal::ctrl_c() => options?,
-            _ = end.recv() => {}
+            received = tokio::signal::ctrl_c() => received?,
+            _ = sigterm.recv() => {}
         }
         bail!("interrupted")
     };
-    let ended: Result<()> = waiting.await;
-    ended.err().unwrap_or_else(|| anyhow::anyhow!("interrupted"))
+    let result: Result<()> = wait_for_signal.await;
+    result.err().unwrap_or_else(|| anyhow::anyhow!("interrupted"))
 }
 
-/// Prints a line for whoever runs this.
-#[allow(clippy::print_stdout, reason = "this is what the program is for")]
-fn say(line: &str) {
+#[allow(clippy::print_stdout, reason = "printing results is this program's purpose")]
+fn print_line(line: &str) {
     println!("{line}");
 }

@@ -1,4 +1,4 @@
-//! Replicas that move, as an operator has it done: away from a node that is drained, or anew in place of those that were lost.
+//! Starts and tracks replica moves as an operator would: draining a node, or rebuilding the replicas of a lost one.
 
 use std::time::Duration;
 
@@ -6,78 +6,82 @@ use anyhow::{Context, Result, ensure};
 use dnc_client::Client;
 use dnc_core::ids::NodeId;
 use dnc_proto::v1::{DrainNodeRequest, PlanProgress, ReplaceNodeRequest};
-use dnc_tests::cluster::{Cluster, ClusterName, Contact};
+use dnc_tests::cluster::{Cluster, ClusterId, RouterEndpoint};
 use dnc_tests::wait::until;
 use uuid::Uuid;
 
-/// How long moves may take, a node that is down meanwhile included.
-const LIMIT: Duration = Duration::from_secs(60);
+/// Includes time during which a node is down.
+const MOVE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// One plan that is carried out.
-pub struct Moves {
+/// A rebalance plan in progress.
+pub struct Rebalance {
     client: Client,
     plan: PlanProgress,
-    whose: Whose,
+    source: SourceNode,
 }
 
-/// Whose replicas they were.
+/// The node that the replicas move away from.
 #[derive(Clone, Copy, Debug)]
-enum Whose {
-    /// Of a node that runs, by its place in the cluster.
+enum SourceNode {
+    /// A running node, by its index in the test cluster.
     Drained(usize),
-    /// Of one that came back as another without its data.
+    /// The old ID of a node that lost its data and rejoined with a new one.
     Lost(NodeId),
 }
 
-// === impl Moves ===
+// === impl Rebalance ===
 
-impl Moves {
-    /// Asks a router to have a node give all of its replicas away.
-    pub async fn drain(cluster: &Cluster, node: usize, through: usize) -> Result<Moves> {
-        let client = Contact::client([&cluster.contacts()[through]])?;
+impl Rebalance {
+    /// Starts moving all replicas off a node, through the given router.
+    pub async fn drain(cluster: &Cluster, node: usize, router: usize) -> Result<Rebalance> {
+        let client = RouterEndpoint::client([&cluster.router_endpoints()[router]])?;
         let request = DrainNodeRequest { node: cluster.node_id(node).await?, ..DrainNodeRequest::default() };
         let started = client.drain_node(request).await.context("drain a node")?;
-        let plan = started.plan.context("the node has replicas to give away")?;
-        Ok(Moves { client, plan, whose: Whose::Drained(node) })
+        let plan = started.plan.context("the node has no replicas to move")?;
+        Ok(Rebalance { client, plan, source: SourceNode::Drained(node) })
     }
 
-    /// Waits until a node that lost its data has come back as another, and asks a router to have what it held made anew.
-    pub async fn replace(cluster: &Cluster, node: usize, through: usize) -> Result<Moves> {
-        let client = Contact::client([&cluster.contacts()[through]])?;
+    /// Waits until a node that lost its data has rejoined with a new ID, then starts rebuilding its replicas through
+    /// the given router.
+    pub async fn replace(cluster: &Cluster, node: usize, router: usize) -> Result<Rebalance> {
+        let client = RouterEndpoint::client([&cluster.router_endpoints()[router]])?;
         let request_id = Uuid::now_v7().to_string();
-        until(LIMIT, "a lost node to be replaced", || async {
+        until(MOVE_TIMEOUT, "a lost node to be replaced", || async {
             let catalog = cluster.catalog().await?;
-            let mut lost = catalog.nodes.values().filter(|known| !known.is_reachable());
-            let lost = lost.next().context("nobody has taken its address yet")?.id;
-            ensure!(cluster.node_id(node).await? != lost, "it has not come back yet");
+            let mut lost = catalog.nodes.values().filter(|member| !member.is_reachable());
+            let lost = lost.next().context("no new node has taken over the lost node's address yet")?.id;
+            ensure!(cluster.node_id(node).await? != lost, "the node has not rejoined yet");
             let request = ReplaceNodeRequest { node: lost, request_id: request_id.clone(), ..Default::default() };
-            let plan = client.replace_node(request).await?.plan.context("the lost node held replicas")?;
-            Ok(Some(Moves { client: client.clone(), plan, whose: Whose::Lost(lost) }))
+            let plan = client.replace_node(request).await?.plan.context("the lost node had no replicas")?;
+            Ok(Some(Rebalance { client: client.clone(), plan, source: SourceNode::Lost(lost) }))
         })
         .await
     }
 
-    /// Waits until so many of its moves are done.
-    pub async fn moved(&self, moves: u32) -> Result<()> {
-        until(LIMIT, "replicas to move", || async { Ok((self.progress().await?.done >= moves).then_some(())) }).await
+    /// Waits until at least `moves` moves are complete.
+    pub async fn wait_for_moves(&self, moves: u32) -> Result<()> {
+        until(MOVE_TIMEOUT, "replicas to move", || async { Ok((self.progress().await?.done >= moves).then_some(())) })
+            .await
     }
 
-    /// Waits until all of them are. A drained node must hold no replica by its own word; a lost one is retired.
-    pub async fn ended(&self, cluster: &Cluster, name: &ClusterName) -> Result<()> {
-        let ended = until(LIMIT, "a plan to end", || async {
-            let now = self.progress().await?;
-            Ok(now.ended_at.is_some().then_some(now))
+    /// Waits until the plan is complete. A drained node must then report no replicas, and a lost node is retired.
+    pub async fn finish(&self, cluster: &Cluster, cluster_id: &ClusterId) -> Result<()> {
+        let finished = until(MOVE_TIMEOUT, "the plan to finish", || async {
+            let progress = self.progress().await?;
+            Ok(progress.ended_at.is_some().then_some(progress))
         })
         .await?;
-        ensure!(ended.dropped == 0, "{} moves were given up", ended.dropped);
-        let index = match self.whose {
-            Whose::Drained(index) => index,
-            Whose::Lost(node) => return self.client.retire_node(node).await.map(drop).context("retire the lost node"),
+        ensure!(finished.dropped == 0, "{} moves were aborted", finished.dropped);
+        let index = match self.source {
+            SourceNode::Drained(index) => index,
+            SourceNode::Lost(node) => {
+                return self.client.retire_node(node).await.map(drop).context("retire the lost node");
+            }
         };
-        let node = cluster.nodes.iter().find(|node| node.index == index).context("there is such a node")?;
-        until(LIMIT / 3, "a drained node to hold nothing", || async {
-            let answer = cluster.replicas_of(node.grpc, name, false).await?;
-            ensure!(answer.replicas.is_empty(), "it holds {} replicas", answer.replicas.len());
+        let node = cluster.nodes.iter().find(|node| node.index == index).context("no such node")?;
+        until(MOVE_TIMEOUT / 3, "the drained node to have no replicas", || async {
+            let response = cluster.node_replicas(node.grpc, cluster_id, false).await?;
+            ensure!(response.replicas.is_empty(), "the node still has {} replicas", response.replicas.len());
             Ok(Some(()))
         })
         .await
@@ -85,6 +89,10 @@ impl Moves {
 
     async fn progress(&self) -> Result<PlanProgress> {
         let history = self.client.plan_history().await?;
-        history.plans.into_iter().find(|known| known.plan_id == self.plan.plan_id).context("a plan is not forgotten")
+        history
+            .plans
+            .into_iter()
+            .find(|plan| plan.plan_id == self.plan.plan_id)
+            .context("the plan is missing from the history")
     }
 }

@@ -1,7 +1,8 @@
-//! Does the suite find a bug that is there? Bugs are planted one by one, and the scenarios that should find them are run.
+//! Mutation testing of the chaos suite: enables each planted (deliberate) bug in turn, and runs the scenarios that
+//! should find it.
 //!
-//! A bug is found when a verdict says *broken*; a run that did not get so far says nothing. Each scenario that found one
-//! is run without any bug too: it must hold then, or finding means nothing.
+//! A bug counts as found only if a run reports a broken guarantee. An aborted run proves nothing. As a control, each
+//! scenario that found a bug must also pass without any bug.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -15,107 +16,110 @@ use dnc_planted::Bug;
 use dnc_tests::binary;
 use serde::Serialize;
 
-use crate::meanwhile::Meanwhile;
+use crate::concurrent_op::ConcurrentOp;
 use crate::run::{self, run};
 use crate::scenarios::{self, Scenario};
 use crate::verdict::{Outcome, Verdict};
-use crate::{results, say};
+use crate::{print_line, results};
 
-/// How long nothing is done before and after the rounds: these runs are not there to compare figures.
-const CALM: Duration = Duration::from_secs(2);
+/// The fault-free time before and after the rounds. Short, because these runs do not compare latencies.
+const BASELINE: Duration = Duration::from_secs(2);
 
-/// How long a scenario is repeated, about.
-const LENGTH: Duration = Duration::from_secs(15);
+/// The approximate time to repeat each scenario.
+const SCENARIO_DURATION: Duration = Duration::from_secs(15);
 
-/// What is asked of a hunt.
-pub struct HuntOptions {
-    /// One bug alone.
+/// The options of the `mutants` command.
+pub struct MutantOptions {
+    /// Restricts the test to this bug.
     pub bug: Option<String>,
-    /// Seeds for each scenario, from 1 on.
+    /// The number of seeds per scenario, starting at 1.
     pub seeds: u64,
-    /// Where the table goes, and a folder for each run.
+    /// The directory for the summary table, with a subdirectory for each run.
     pub results: PathBuf,
-    /// Whether the scenarios must hold without a bug.
+    /// Whether to verify that the scenarios pass without a bug.
     pub control: bool,
 }
 
-/// What came of one bug.
+/// The test result for one planted bug.
 #[derive(Clone, Debug, Serialize)]
-pub struct Found {
-    /// Its name.
+pub struct BugResult {
+    /// The bug's name.
     pub bug: &'static str,
-    /// What it does.
-    pub does: &'static str,
-    /// Which scenario found it; nothing if none did.
+    /// The bug's effect.
+    #[serde(rename = "does")]
+    pub description: &'static str,
+    /// The scenario that found the bug, if any.
     pub scenario: Option<&'static str>,
-    /// The promises that were seen broken.
+    /// The guarantees that were violated.
     pub broken: Vec<&'static str>,
-    /// With how many seeds.
+    /// How many seeds it took to find the bug.
     pub seeds: u64,
-    /// How long the run that found it took, seconds.
+    /// The duration of the run that found the bug.
     pub seconds: f64,
 }
 
-/// A hunt: what was found, and which scenarios did not hold without a bug.
+/// The contents of `mutants.json`. `found` has each bug's result. `held` and `not_held` list the scenarios that passed
+/// and failed without a bug.
 #[derive(Clone, Debug, Serialize)]
-struct Hunt {
+struct MutantReport {
     commit: String,
-    found: Vec<Found>,
+    found: Vec<BugResult>,
     held: Vec<&'static str>,
     not_held: Vec<&'static str>,
 }
 
-/// What a bug does, and the scenarios that should find it.
-fn prey(bug: Bug) -> (&'static str, &'static [&'static str]) {
+/// Returns a bug's description and the scenarios that should find it.
+fn bug_info(bug: Bug) -> (&'static str, &'static [&'static str]) {
     match bug {
-        Bug::AcknowledgeBeforeSync => ("a log entry counts as on disk before it is", &["power-cut-in-burst"]),
+        Bug::AcknowledgeBeforeSync => ("a log entry is acknowledged before fsync", &["power-cut-in-burst"]),
         Bug::IgnoreLogTail => ("readers see only what is applied, not the log's tail", &["power-cut-in-burst"]),
         Bug::TailNotRebuilt => ("after a restart readers do not see the log's tail", &["power-cut-in-burst"]),
-        Bug::AnswerFromOne => ("one replica's answer is enough", &["split"]),
+        Bug::AnswerFromOne => ("a read accepts one replica's response", &["split"]),
         Bug::OldestLogCounts => {
-            ("of a majority, the replica with the oldest log counts", &["kill-follower-without-leases"])
+            ("a quorum read uses the replica with the oldest log", &["kill-follower-without-leases"])
         }
-        Bug::StaleMembership => ("the oldest membership that is named says who votes", &["moved-away"]),
-        Bug::JudgeByOldCatalog => {
-            ("a check is judged by an older catalog than a replica names", &["rule-while-router-cut-off"])
+        Bug::StaleMembership => ("a quorum read uses the oldest reported membership", &["moved-away"]),
+        Bug::EvaluateWithOldCatalog => {
+            ("a check uses an older catalog than a replica reports", &["rule-while-router-cut-off"])
         }
-        Bug::AnyExemptionLifts => {
-            ("an exemption lifts though a replica knows of its end", &["exempt-while-node-killed-without-leases"])
+        Bug::AnyExemptionOverrides => {
+            ("a revoked exemption still overrides a listing", &["exempt-while-node-killed-without-leases"])
         }
         Bug::RuleBeforeBarrier => ("a rule is acknowledged before its barrier", &["rule-while-shards-cut-off"]),
         Bug::ActivateUnsealed => ("a version is activated before all shards have sealed it", &["kill-follower"]),
         Bug::AnswerWithoutVersion => {
-            ("a replica answers for a version that it does not have", &["back-with-old-list-without-leases"])
+            ("a replica serves a version that it does not have", &["back-with-old-list-without-leases"])
         }
-        Bug::ForgetRequests => ("a repeated request is carried out again", &["late-repeats"]),
-        Bug::RequestsNotReloaded => ("requests are forgotten in a restart", &["late-repeats"]),
-        Bug::FilterMissesAdds => ("a filter that grows misses what is added meanwhile", &["crowd"]),
-        Bug::FilterNotFilled => ("the filter is empty after a restart", &["power-cut"]),
+        Bug::ForgetRequests => ("a retried request is applied again", &["late-repeats"]),
+        Bug::RequestsNotReloaded => ("applied request IDs are lost on restart", &["late-repeats"]),
+        Bug::FilterMissesAdds => ("a growing Bloom filter misses concurrent additions", &["crowd"]),
+        Bug::FilterNotFilled => ("the Bloom filter is empty after a restart", &["power-cut"]),
         Bug::ReuseNodeId => ("a node that lost its data keeps its id", &["lost-volume-while-another-is-behind"]),
-        Bug::LeaseNeverEnds => ("a leader answers alone after its lease", &["leader-cut-off-from-nodes"]),
-        Bug::LeaseAcrossHandover => ("a leader answers alone while it hands over", &["handover-unheard"]),
+        Bug::LeaseNeverEnds => ("a leader uses an expired lease", &["leader-cut-off-from-nodes"]),
+        Bug::LeaseAcrossHandover => ("a leader uses its lease during a transfer", &["handover-unheard"]),
         Bug::VotesTooSoon => {
-            ("a restarted replica votes before what it owes is over", &["leader-half-cut-off-while-follower-restarts"])
+            ("a restarted replica votes during an earlier lease", &["leader-half-cut-off-while-follower-restarts"])
         }
-        Bug::RemovedReplicaStays => ("a replica that has moved away goes on", &["drain-while-another-is-killed"]),
-        Bug::AnswerBeforeRecord => ("a strict tenant is answered before the record is replicated", &["kill-router"]),
-        Bug::GapNotNamed => ("no gap is named for a router that fell silent", &["kill-router"]),
+        Bug::RemovedReplicaStays => ("a moved replica keeps running", &["drain-while-another-is-killed"]),
+        Bug::AnswerBeforeRecord => ("a strict check returns before its record is replicated", &["kill-router"]),
+        Bug::GapNotReported => ("no audit gap is reported for a silent router", &["kill-router"]),
         Bug::TrimBeforeArchive => {
             ("journals are trimmed before their records are archived", &["power-cut-while-archiving"])
         }
-        Bug::ArchiveTwice => ("what a journal still holds is archived again", &["archivers-stall"]),
-        Bug::PredecessorIgnored => ("an empty cluster beside another one's archive serves", &["lose-everything"]),
+        Bug::ArchiveTwice => ("untrimmed journal records are archived twice", &["archivers-stall"]),
+        Bug::PredecessorIgnored => ("an empty cluster ignores its predecessor's archive", &["lose-everything"]),
         Bug::ChangeLogSkips => ("the change log skips the last change of each page", &["lose-everything"]),
         Bug::ZonesNotRespread => ("replicas do not return to a zone that was lost", &["lose-zones"]),
     }
 }
 
-/// Whether a bug is in the audit log, or its scenario needs the archive. The others are looked for without one, which is quicker.
+/// Returns whether the bug is in the audit log, or its scenario needs the archive. Other bugs run faster without
+/// auditing.
 fn needs_audit(bug: Bug) -> bool {
     matches!(
         bug,
         Bug::AnswerBeforeRecord
-            | Bug::GapNotNamed
+            | Bug::GapNotReported
             | Bug::TrimBeforeArchive
             | Bug::ArchiveTwice
             | Bug::PredecessorIgnored
@@ -123,83 +127,86 @@ fn needs_audit(bug: Bug) -> bool {
     )
 }
 
-/// Hunts; writes `mutants.json` and `mutants.md`.
-pub async fn hunt(options: &HuntOptions) -> Result<Outcome> {
+/// Tests the selected bugs, and writes `mutants.json` and `mutants.md`.
+pub async fn test_bugs(options: &MutantOptions) -> Result<Outcome> {
     ensure_planted()?;
     let bugs = match &options.bug {
         None => Bug::ALL.to_vec(),
-        Some(name) => vec![Bug::named(name).with_context(|| format!("there is no bug {name}"))?],
+        Some(name) => vec![Bug::from_name(name).with_context(|| format!("there is no bug {name}"))?],
     };
-    let mut hunt = Hunt { commit: results::commit(), found: Vec::new(), held: Vec::new(), not_held: Vec::new() };
+    let mut report =
+        MutantReport { commit: results::git_commit(), found: Vec::new(), held: Vec::new(), not_held: Vec::new() };
     let mut used = BTreeSet::new();
     for bug in bugs {
-        let found = look_for(options, bug).await?;
-        used.extend(found.scenario.map(|name| (name, needs_audit(bug))));
-        hunt.found.push(found);
-        hunt.write(options)?;
+        let result = test_bug(options, bug).await?;
+        used.extend(result.scenario.map(|name| (name, needs_audit(bug))));
+        report.found.push(result);
+        report.write(options)?;
     }
     if options.control {
         for (name, audited) in used {
-            let scenario = scenarios::named(name).expect("it was run");
-            let holds = once(options, scenario, None, audited, 1).await?.outcome == Outcome::Held;
-            (if holds { &mut hunt.held } else { &mut hunt.not_held }).push(scenario.name);
-            hunt.write(options)?;
+            let scenario = scenarios::by_name(name).expect("the scenario has already run");
+            let passed = run_scenario(options, scenario, None, audited, 1).await?.outcome == Outcome::Held;
+            (if passed { &mut report.held } else { &mut report.not_held }).push(scenario.name);
+            report.write(options)?;
         }
     }
-    say(&hunt.table());
-    let all = hunt.not_held.is_empty() && hunt.found.iter().all(|found| found.scenario.is_some());
-    Ok(if all { Outcome::Held } else { Outcome::Broken })
+    print_line(&report.table());
+    let all_passed = report.not_held.is_empty() && report.found.iter().all(|result| result.scenario.is_some());
+    Ok(if all_passed { Outcome::Held } else { Outcome::Broken })
 }
 
-/// A binary without bugs takes no notice of the variable; one with them refuses a bug that there is not.
+/// Verifies that the binary contains planted bugs. Such a binary rejects an unknown bug name, while a normal one
+/// ignores the environment variable.
 fn ensure_planted() -> Result<()> {
     let binary = binary::dnc()?;
     let mut command = Command::new(&binary);
-    command.arg("--version").env(dnc_planted::VARIABLE, "no-such-bug").stdout(Stdio::null()).stderr(Stdio::null());
-    let ended = command.status().with_context(|| format!("start {}", binary.display()))?;
-    ensure!(!ended.success(), "{} holds no planted bugs: see `make chaos-mutants`", binary.display());
+    command.arg("--version").env(dnc_planted::ENV_VAR, "no-such-bug").stdout(Stdio::null()).stderr(Stdio::null());
+    let status = command.status().with_context(|| format!("start {}", binary.display()))?;
+    ensure!(!status.success(), "{} contains no planted bugs: see `make chaos-mutants`", binary.display());
     Ok(())
 }
 
-/// Tries one scenario after the other, each with all seeds, until the bug is found.
-async fn look_for(options: &HuntOptions, bug: Bug) -> Result<Found> {
-    let (does, scenarios) = prey(bug);
-    let mut found = Found { bug: bug.name(), does, scenario: None, broken: Vec::new(), seeds: 0, seconds: 0.0 };
+/// Tries each of the bug's scenarios with every seed, until one finds it.
+async fn test_bug(options: &MutantOptions, bug: Bug) -> Result<BugResult> {
+    let (description, scenarios) = bug_info(bug);
+    let mut result =
+        BugResult { bug: bug.name(), description, scenario: None, broken: Vec::new(), seeds: 0, seconds: 0.0 };
     for name in scenarios {
-        let scenario = scenarios::named(name).with_context(|| format!("there is no scenario {name}"))?;
+        let scenario = scenarios::by_name(name).with_context(|| format!("there is no scenario {name}"))?;
         for seed in 1..=options.seeds {
-            let began = Instant::now();
-            let verdict = once(options, scenario, Some(bug), needs_audit(bug), seed).await?;
+            let started = Instant::now();
+            let verdict = run_scenario(options, scenario, Some(bug), needs_audit(bug), seed).await?;
             if verdict.outcome == Outcome::Broken {
-                let broken = verdict.promises.iter().filter(|promise| promise.broken > 0);
-                found.broken = broken.map(|promise| promise.promise).collect();
-                (found.scenario, found.seeds, found.seconds) =
-                    (Some(scenario.name), seed, began.elapsed().as_secs_f64());
-                return Ok(found);
+                let broken = verdict.promises.iter().filter(|guarantee| guarantee.broken > 0);
+                result.broken = broken.map(|guarantee| guarantee.promise).collect();
+                (result.scenario, result.seeds, result.seconds) =
+                    (Some(scenario.name), seed, started.elapsed().as_secs_f64());
+                return Ok(result);
             }
         }
     }
-    Ok(found)
+    Ok(result)
 }
 
-async fn once(
-    options: &HuntOptions,
+async fn run_scenario(
+    options: &MutantOptions,
     scenario: &'static Scenario,
     bug: Option<Bug>,
     audited: bool,
     seed: u64,
 ) -> Result<Verdict> {
-    say(&format!("\nplanted: {}", bug.map_or("nothing", Bug::name)));
-    let folder = options.results.join(format!("{}-{}-{seed}", bug.map_or("nothing", Bug::name), scenario.name));
-    let meanwhile = Meanwhile::Nothing;
+    print_line(&format!("\nplanted: {}", bug.map_or("nothing", Bug::name)));
+    let output_dir = options.results.join(format!("{}-{}-{seed}", bug.map_or("nothing", Bug::name), scenario.name));
+    let concurrent_op = ConcurrentOp::Nothing;
     let options = run::RunOptions {
         scenario,
-        meanwhile,
+        concurrent_op,
         seed,
-        length: LENGTH,
-        folder,
+        duration: SCENARIO_DURATION,
+        output_dir,
         bug,
-        calm: CALM,
+        baseline: BASELINE,
         keep: false,
         secured: false,
         audited,
@@ -207,11 +214,11 @@ async fn once(
     Ok(run(&options).await?.verdict)
 }
 
-// === impl Hunt ===
+// === impl MutantReport ===
 
-impl Hunt {
-    fn write(&self, options: &HuntOptions) -> Result<()> {
-        fs::create_dir_all(&options.results).context("make a folder for the results")?;
+impl MutantReport {
+    fn write(&self, options: &MutantOptions) -> Result<()> {
+        fs::create_dir_all(&options.results).context("create the results directory")?;
         let json = serde_json::to_vec_pretty(self).context("encode the table")?;
         fs::write(options.results.join("mutants.json"), json).context("write the table")?;
         fs::write(options.results.join("mutants.md"), self.table()).context("write the table")
@@ -219,21 +226,24 @@ impl Hunt {
 
     fn table(&self) -> String {
         let mut text = String::from(
-            "| bug | what it does | found by | promises seen broken | seeds | seconds |\n| --- | --- | --- | --- | --- | --- |\n",
+            "| bug | what it does | found by | broken guarantees | seeds | seconds |\n| --- | --- | --- | --- | --- | --- |\n",
         );
-        for found in &self.found {
-            let (scenario, seeds, seconds) = match found.scenario {
-                Some(scenario) => (format!("`{scenario}`"), found.seeds.to_string(), format!("{:.0}", found.seconds)),
+        for result in &self.found {
+            let (scenario, seeds, seconds) = match result.scenario {
+                Some(scenario) => (format!("`{scenario}`"), result.seeds.to_string(), format!("{:.0}", result.seconds)),
                 None => ("**not found**".to_owned(), String::new(), String::new()),
             };
-            let broken = found.broken.join("; ");
+            let broken = result.broken.join("; ");
             // Writing into a string never fails.
-            let _ =
-                writeln!(text, "| `{}` | {} | {scenario} | {broken} | {seeds} | {seconds} |", found.bug, found.does);
+            let _ = writeln!(
+                text,
+                "| `{}` | {} | {scenario} | {broken} | {seeds} | {seconds} |",
+                result.bug, result.description
+            );
         }
-        for (what, names) in [("holds", &self.held), ("**does not hold**", &self.not_held)] {
+        for (label, names) in [("holds", &self.held), ("**does not hold**", &self.not_held)] {
             if !names.is_empty() {
-                let _ = writeln!(text, "\nWithout a bug {what}: {}.", names.join(", "));
+                let _ = writeln!(text, "\nWithout a bug {label}: {}.", names.join(", "));
             }
         }
         text
@@ -247,17 +257,19 @@ mod tests {
     #[test]
     fn every_bug_has_a_scenario_that_should_find_it() {
         for bug in Bug::ALL {
-            let (_, names) = prey(bug);
-            assert!(!names.is_empty() && names.iter().all(|name| scenarios::named(name).is_some()), "{bug:?}");
+            let (_, names) = bug_info(bug);
+            assert!(!names.is_empty() && names.iter().all(|name| scenarios::by_name(name).is_some()), "{bug:?}");
         }
     }
 
     #[test]
-    fn the_table_names_what_was_found_and_what_was_not() {
-        let none = Found { bug: "b", does: "d", scenario: None, broken: Vec::new(), seeds: 0, seconds: 0.0 };
-        let found = Found { scenario: Some("split"), broken: vec!["p"], seeds: 2, seconds: 9.6, ..none.clone() };
-        let hunt = Hunt { commit: "c".into(), found: vec![found, none], held: vec!["split"], not_held: Vec::new() };
-        let table = hunt.table();
+    fn table_lists_found_and_missed_bugs() {
+        let missed =
+            BugResult { bug: "b", description: "d", scenario: None, broken: Vec::new(), seeds: 0, seconds: 0.0 };
+        let found = BugResult { scenario: Some("split"), broken: vec!["p"], seeds: 2, seconds: 9.6, ..missed.clone() };
+        let report =
+            MutantReport { commit: "c".into(), found: vec![found, missed], held: vec!["split"], not_held: Vec::new() };
+        let table = report.table();
         assert!(table.contains("| `b` | d | `split` | p | 2 | 10 |"), "{table}");
         assert!(table.contains("**not found**") && table.ends_with("Without a bug holds: split.\n"), "{table}");
     }

@@ -1,10 +1,13 @@
-//! Where acts are performed: the cluster, and the world around it.
+//! The fault injector ("nemesis", as in Jepsen): performs a scenario's actions on the cluster, its network and its
+//! disks.
 
 use std::fs;
 use std::time::Duration;
 
 use anyhow::{Context, Error, Result, bail, ensure};
-use dnc_tests::cluster::{ARCHIVE, Audited, BackedUp, Cluster, ClusterName, READY_LIMIT, Size, Victim};
+use dnc_tests::cluster::{
+    ARCHIVE_DIR, Cluster, ClusterId, ClusterSize, ProcessRef, READY_TIMEOUT, WithAuditLog, WithBackup,
+};
 use dnc_tests::history::Moment;
 use dnc_tests::http;
 use dnc_tests::process::{Process, Role};
@@ -13,284 +16,325 @@ use dnc_tests::workload::Workload;
 use tokio::time::timeout;
 
 use crate::disaster::{self, ZonedVoters};
-use crate::disk::{Disks, Told, damage};
-use crate::moves::Moves;
-use crate::plan::{Act, Group, Targets};
+use crate::disk::{ControlField, DiskFaults, corrupt};
+use crate::moves::Rebalance;
+use crate::plan::{Action, TargetResolver, TargetSet};
+use crate::print_line;
 use crate::run::RunOptions;
-use crate::say;
 use crate::workloads::{Findings, Workloads};
-use crate::world::World;
+use crate::world::FaultyNetwork;
 
-/// How long the cluster may take until it is whole once its faults are gone.
-pub const HEAL_LIMIT: Duration = Duration::from_secs(90);
+/// How long the cluster may take to recover after its faults are removed.
+pub const RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// How long a process may take to end when it is asked to.
-const END_LIMIT: Duration = Duration::from_secs(30);
+/// How long a process may take to exit after SIGTERM.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How long it may take until every shard, and the meta group, has a leader.
-const LEADERS_LIMIT: Duration = Duration::from_secs(30);
+/// How long to wait until every shard and the meta group have a leader.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How long it may take until a node whose disk is not well leads nothing: it is seen after two seconds, and an election
-/// takes two more.
-const LEFT_LIMIT: Duration = Duration::from_secs(20);
+/// How long a node with a faulty disk may keep its leaderships. Detection takes 2 seconds, and an election 2 more.
+const STEP_DOWN_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// What a node logs once it has given its data up.
-const GIVEN_UP: &str = "moved the corrupt data aside";
+/// Logged by a node after it has discarded its corrupt data.
+const DATA_DISCARDED_LOG: &str = "moved the corrupt data aside";
 
-/// What a node logs whose disk is full.
-const FULL: &str = "its disk is full";
+const DISK_FULL_LOG: &str = "its disk is full";
 
-/// What a router logs that cannot reach the archive, and where that is meanwhile.
-const NOT_ARCHIVED: &str = "failed to archive audit records";
-const AWAY: &str = "archive-away";
+/// Logged by a router that cannot reach the archive, while that is renamed to `HIDDEN_ARCHIVE_DIR`.
+const ARCHIVE_FAILED_LOG: &str = "failed to archive audit records";
+const HIDDEN_ARCHIVE_DIR: &str = "archive-away";
 
-/// An I/O error, as the kernel numbers it.
+/// The Linux errno for an I/O error.
 const EIO: i64 = 5;
 
-/// The cluster in its world.
+/// Owns the cluster under test and the means to inject faults into it.
 pub struct Nemesis {
-    // Goes first: its processes live in the world.
+    // Must be dropped first, because its processes run in the network's namespaces.
     cluster: Cluster,
-    world: World,
-    disks: Disks,
+    network: FaultyNetwork,
+    disks: DiskFaults,
     workloads: Workloads,
-    moves: Option<Moves>,
-    name: ClusterName,
+    rebalance: Option<Rebalance>,
+    cluster_id: ClusterId,
     /// When data was last deleted.
-    wiped: Moment,
+    wiped_at: Moment,
 }
 
-/// Why a round did not come to its end.
+/// Why a round was aborted.
 #[derive(Debug)]
 pub enum RoundError {
-    /// A fault could not be done. Nothing was shown.
-    NotTried(Error),
-    /// The cluster did not become whole again in time.
-    NotHealed(Error),
+    /// A fault could not be injected, so the run proves nothing.
+    InjectionFailed(Error),
+    /// The cluster did not recover in time.
+    NotRecovered(Error),
 }
 
 // === impl Nemesis ===
 
 impl Nemesis {
-    /// Starts a cluster in a world of its own, as the run needs it.
-    pub async fn build(size: Size, options: &RunOptions) -> Result<Nemesis> {
+    /// Starts a cluster on its own isolated network, configured for the run.
+    pub async fn build(size: ClusterSize, options: &RunOptions) -> Result<Nemesis> {
         let RunOptions { scenario, bug, secured, audited, .. } = *options;
-        ensure!(audited || !scenario.needs_audit, "it needs an audit log");
-        let disks = Disks::new(scenario.small_disk, scenario.router_settings, bug)?;
-        let mut world = World::new(Box::new(disks.clone()), secured)?;
-        let mut places = ZonedVoters(&mut world, scenario.meta_settings);
+        ensure!(audited || !scenario.needs_audit, "this scenario needs an audit log");
+        let disks = DiskFaults::new(scenario.small_disk, scenario.router_settings, bug)?;
+        let mut network = FaultyNetwork::new(Box::new(disks.clone()), secured)?;
+        let mut env = ZonedVoters(&mut network, scenario.meta_settings);
         let mut cluster = match audited {
-            true if scenario.loses_cluster => Cluster::start_in(size, &mut BackedUp(Audited(places, 1))).await?,
-            true => Cluster::start_in(size, &mut Audited(places, 1)).await?,
-            false => Cluster::start_in(size, &mut places).await?,
+            true if scenario.loses_cluster => Cluster::start_in(size, &mut WithBackup(WithAuditLog(env, 1))).await?,
+            true => Cluster::start_in(size, &mut WithAuditLog(env, 1)).await?,
+            false => Cluster::start_in(size, &mut env).await?,
         };
-        // The first key outlasts the catalog, so that the empty cluster is asked too.
+        // If the cluster will be lost, keep the bootstrap key. It outlives the catalog, so clients can also query the
+        // empty cluster.
         if secured && !scenario.loses_cluster {
             cluster.use_catalog_key().await?;
         }
-        let name = cluster.name().await?;
+        let cluster_id = cluster.id().await?;
         Ok(Nemesis {
             cluster,
-            world,
+            network,
             disks,
             workloads: Workloads::default(),
-            moves: None,
-            name,
-            wiped: Moment::default(),
+            rebalance: None,
+            cluster_id,
+            wiped_at: Moment::default(),
         })
     }
 
-    /// The cluster.
+    /// The cluster under test.
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
     }
 
-    /// Ends what was done beside the load; what was found, if there was anything.
-    pub async fn end_workloads(&mut self) -> Result<Option<Findings>> {
-        std::mem::take(&mut self.workloads).end().await
+    /// Stops the scenario-specific workloads. Returns their findings, or `None` if there were no such workloads.
+    pub async fn finish_workloads(&mut self) -> Result<Option<Findings>> {
+        std::mem::take(&mut self.workloads).finish().await
     }
 
-    /// Who is who now.
-    pub async fn targets(&self) -> Result<Targets> {
-        until(LEADERS_LIMIT, "every shard and the meta group to have a leader", || async {
-            let led = self.cluster.led(&self.name).await;
-            let most = led.iter().max_by_key(|(_, led)| **led).context("no node answers")?;
-            let least = led.iter().filter(|(node, _)| *node != most.0).min_by_key(|(_, led)| **led);
-            let (follower, _) = least.context("only one node answers")?;
+    /// Determines the current leaders and followers.
+    pub async fn targets(&self) -> Result<TargetResolver> {
+        until(ELECTION_TIMEOUT, "every shard and the meta group to have a leader", || async {
+            let shards_led = self.cluster.leader_counts(&self.cluster_id).await;
+            let most = shards_led.iter().max_by_key(|(_, shards_led)| **shards_led).context("no node responds")?;
+            let least =
+                shards_led.iter().filter(|(node, _)| *node != most.0).min_by_key(|(_, shards_led)| **shards_led);
+            let (follower, _) = least.context("only one node responds")?;
             let Some(meta_leader) = self.cluster.meta_leader().await else { bail!("no meta voter leads") };
-            Ok(Some(Targets { leader: *most.0, follower: *follower, meta_leader, size: self.cluster.size() }))
+            Ok(Some(TargetResolver { leader: *most.0, follower: *follower, meta_leader, size: self.cluster.size() }))
         })
         .await
     }
 
-    /// Does one thing.
-    pub async fn perform(&mut self, act: &Act, targets: &Targets, workload: &Workload) -> Result<(), RoundError> {
-        let routers = self.cluster.contacts();
-        if matches!(act, Act::Wipe(_)) {
-            self.wiped = workload.now();
+    /// Performs one action of a scenario.
+    pub async fn perform(
+        &mut self,
+        action: &Action,
+        targets: &TargetResolver,
+        workload: &Workload,
+    ) -> Result<(), RoundError> {
+        let routers = self.cluster.router_endpoints();
+        if matches!(action, Action::Wipe(_)) {
+            self.wiped_at = workload.now();
         }
-        match act {
-            Act::JoinZone(zone) => self.join_zone(*zone).await.map_err(RoundError::NotTried),
-            Act::Rebuilt => disaster::rebuilt(&self.cluster).await.map_err(RoundError::NotHealed),
-            Act::Spread => disaster::spread(&self.cluster).await.map_err(RoundError::NotHealed),
-            Act::BackedUp => self.cluster.wait_backed_up().await.map(drop).map_err(RoundError::NotHealed),
-            Act::ListJob => disaster::list_job(&mut self.cluster).await.map_err(RoundError::NotHealed),
-            Act::Restore => {
-                self.name = self.cluster.name().await.map_err(RoundError::NotHealed)?;
-                disaster::restore(&self.cluster, workload, self.wiped).await.map_err(RoundError::NotHealed)
+        match action {
+            Action::AddNodeInZone(zone) => self.join_zone(*zone).await.map_err(RoundError::InjectionFailed),
+            Action::WaitZoneRebuilt => {
+                disaster::wait_zone_rebuilt(&self.cluster).await.map_err(RoundError::NotRecovered)
             }
-            Act::Whole { replicas } => self.heal(*replicas).await.map_err(RoundError::NotHealed),
-            Act::Roll(group) => self.roll(&targets.all(group)).await.map_err(RoundError::NotHealed),
-            Act::Ended(group) => self.ended(&targets.all(group)).await.map_err(RoundError::NotHealed),
-            Act::Replaced(group) => self.replaced(&targets.all(group)).await.map_err(RoundError::NotHealed),
-            Act::LedByOthers(group) => self.led_by_others(&targets.all(group)).await.map_err(RoundError::NotHealed),
-            Act::Load => self.workloads.load(&routers).await.map_err(RoundError::NotTried),
-            Act::Loaded => self.workloads.loaded().await.map_err(RoundError::NotHealed),
-            Act::AddRule { router } => self.workloads.add_rule(*router, &routers).map_err(RoundError::NotTried),
-            Act::RuleAdded => self.workloads.rule_added().await.map_err(RoundError::NotHealed),
-            Act::Burst => self.workloads.burst(&routers).await.map_err(RoundError::NotTried),
-            Act::Crowd => self.crowd().await.map_err(RoundError::NotHealed),
-            Act::Exempt => self.workloads.exempt(&routers).await.map_err(RoundError::NotTried),
-            Act::SuppressAgain => self.workloads.suppress_again(&routers).await.map_err(RoundError::NotTried),
-            Act::RepeatReleases => self.workloads.repeat_releases().await.map_err(RoundError::NotHealed),
-            Act::Join => self.cluster.add_node_in(&mut self.world).await.map(drop).map_err(RoundError::NotTried),
-            Act::Depart { who, router } => {
-                let node = targets.of(*who).index;
-                self.moves = Some(Moves::drain(&self.cluster, node, *router).await.map_err(RoundError::NotTried)?);
+            Action::WaitZoneTolerant => {
+                disaster::wait_zone_tolerant(&self.cluster).await.map_err(RoundError::NotRecovered)
+            }
+            Action::WaitBackedUp => self.cluster.wait_backed_up().await.map(drop).map_err(RoundError::NotRecovered),
+            Action::RunListJob => disaster::run_list_job(&mut self.cluster).await.map_err(RoundError::NotRecovered),
+            Action::Restore => {
+                self.cluster_id = self.cluster.id().await.map_err(RoundError::NotRecovered)?;
+                disaster::restore(&self.cluster, workload, self.wiped_at).await.map_err(RoundError::NotRecovered)
+            }
+            Action::WaitHealthy { replicas } => self.wait_healthy(*replicas).await.map_err(RoundError::NotRecovered),
+            Action::RollingRestart(group) => {
+                self.rolling_restart(&targets.resolve_all(group)).await.map_err(RoundError::NotRecovered)
+            }
+            Action::WaitExited(group) => {
+                self.wait_exited(&targets.resolve_all(group)).await.map_err(RoundError::NotRecovered)
+            }
+            Action::WaitRepaired(group) => {
+                self.wait_repaired(&targets.resolve_all(group)).await.map_err(RoundError::NotRecovered)
+            }
+            Action::WaitSteppedDown(group) => {
+                self.wait_stepped_down(&targets.resolve_all(group)).await.map_err(RoundError::NotRecovered)
+            }
+            Action::StartImport => self.workloads.start_import(&routers).await.map_err(RoundError::InjectionFailed),
+            Action::WaitImported => self.workloads.wait_imported().await.map_err(RoundError::NotRecovered),
+            Action::AddRule { router } => {
+                self.workloads.add_rule(*router, &routers).map_err(RoundError::InjectionFailed)
+            }
+            Action::WaitRuleAdded => self.workloads.wait_rule_added().await.map_err(RoundError::NotRecovered),
+            Action::StartWriteBurst => {
+                self.workloads.start_write_burst(&routers).await.map_err(RoundError::InjectionFailed)
+            }
+            Action::GrowFilter => self.grow_filter().await.map_err(RoundError::NotRecovered),
+            Action::StartExemptions => {
+                self.workloads.start_exemptions(&routers).await.map_err(RoundError::InjectionFailed)
+            }
+            Action::SuppressAgain => self.workloads.suppress_again(&routers).await.map_err(RoundError::InjectionFailed),
+            Action::RetryRemovals => self.workloads.retry_removals().await.map_err(RoundError::NotRecovered),
+            Action::AddNode => {
+                self.cluster.add_node_in(&mut self.network).await.map(drop).map_err(RoundError::InjectionFailed)
+            }
+            Action::DrainNode { node, router } => {
+                let node = targets.resolve(*node).index;
+                self.rebalance =
+                    Some(Rebalance::drain(&self.cluster, node, *router).await.map_err(RoundError::InjectionFailed)?);
                 Ok(())
             }
-            Act::Replace { who, router } => {
-                let node = targets.of(*who).index;
-                self.moves = Some(Moves::replace(&self.cluster, node, *router).await.map_err(RoundError::NotHealed)?);
+            Action::ReplaceNode { node, router } => {
+                let node = targets.resolve(*node).index;
+                self.rebalance =
+                    Some(Rebalance::replace(&self.cluster, node, *router).await.map_err(RoundError::NotRecovered)?);
                 Ok(())
             }
-            Act::Moved(moves) => self.moves()?.moved(*moves).await.map_err(RoundError::NotHealed),
-            Act::Departed => self.moves()?.ended(&self.cluster, &self.name).await.map_err(RoundError::NotHealed),
-            Act::Flood(callers) => self.workloads.flood(*callers, &routers).await.map_err(RoundError::NotTried),
-            Act::Ebb => {
-                let seen = self.workloads.ebb().await.map_err(RoundError::NotTried)?;
-                say(&format!("    {seen}"));
+            Action::WaitMoves(moves) => {
+                self.rebalance()?.wait_for_moves(*moves).await.map_err(RoundError::NotRecovered)
+            }
+            Action::WaitRebalanced => {
+                self.rebalance()?.finish(&self.cluster, &self.cluster_id).await.map_err(RoundError::NotRecovered)
+            }
+            Action::StartFlood(config) => {
+                self.workloads.start_flood(*config, &routers).await.map_err(RoundError::InjectionFailed)
+            }
+            Action::StopFlood => {
+                let summary = self.workloads.stop_flood().await.map_err(RoundError::InjectionFailed)?;
+                print_line(&format!("    {summary}"));
                 Ok(())
             }
-            Act::Hold(time) => {
-                // The fault's own length, not a wait for anything.
+            Action::Sleep(time) => {
+                // This sleep is the fault's duration, not a wait for a condition.
                 tokio::time::sleep(*time).await;
                 Ok(())
             }
-            other => self.hurt(other, targets).with_context(|| other.to_string()).map_err(RoundError::NotTried),
+            other => self
+                .perform_immediate(other, targets)
+                .with_context(|| other.to_string())
+                .map_err(RoundError::InjectionFailed),
         }
     }
 
-    fn moves(&self) -> Result<&Moves, RoundError> {
-        self.moves.as_ref().context("no replicas are to move").map_err(RoundError::NotTried)
+    fn rebalance(&self) -> Result<&Rebalance, RoundError> {
+        self.rebalance.as_ref().context("no rebalance was started").map_err(RoundError::InjectionFailed)
     }
 
     async fn join_zone(&mut self, zone: usize) -> Result<()> {
-        let node = self.cluster.add_node_in(&mut self.world).await?;
+        let node = self.cluster.add_node_in(&mut self.network).await?;
         self.cluster.nodes[node].set_flag("--zone", &format!("zone-{zone}"))?;
-        self.cluster.nodes[node].restart(READY_LIMIT).await?;
-        disaster::spread(&self.cluster).await
+        self.cluster.nodes[node].restart(READY_TIMEOUT).await?;
+        disaster::wait_zone_tolerant(&self.cluster).await
     }
 
-    async fn crowd(&mut self) -> Result<()> {
+    async fn grow_filter(&mut self) -> Result<()> {
         let shards = self.cluster.catalog().await?.shard_map.shards();
-        self.workloads.crowd(&self.cluster.contacts(), shards).await
+        self.workloads.grow_filter(&self.cluster.router_endpoints(), shards).await
     }
 
-    fn hurt(&mut self, act: &Act, targets: &Targets) -> Result<()> {
-        match act {
-            Act::Kill(group) => self.each(targets, group, Process::kill9),
-            Act::Start(group) => self.each(targets, group, Process::run),
-            Act::AskToEnd(group) => self.each(targets, group, |process| process.ask_to_end()),
-            Act::Pause(group) => self.each(targets, group, |process| process.pause()),
-            Act::Resume(group) => self.each(targets, group, |process| process.resume()),
-            Act::Harm { from, to, harm, both_ways } => {
-                let (from, to) = (targets.all(from), targets.all(to));
-                let mut links = self.world.links().clone();
-                links.harm(&from, &to, *harm);
+    fn perform_immediate(&mut self, action: &Action, targets: &TargetResolver) -> Result<()> {
+        match action {
+            Action::Kill(group) => self.for_each_process(targets, group, Process::kill9),
+            Action::Start(group) => self.for_each_process(targets, group, Process::spawn),
+            Action::Terminate(group) => self.for_each_process(targets, group, |process| process.send_sigterm()),
+            Action::Pause(group) => self.for_each_process(targets, group, |process| process.pause()),
+            Action::Resume(group) => self.for_each_process(targets, group, |process| process.resume()),
+            Action::DropPackets { from, to, fault, both_ways } => {
+                let (from, to) = (targets.resolve_all(from), targets.resolve_all(to));
+                let mut links = self.network.link_faults().clone();
+                links.insert(&from, &to, *fault);
                 if *both_ways {
-                    links.harm(&to, &from, *harm);
+                    links.insert(&to, &from, *fault);
                 }
-                self.world.set(links)
+                self.network.set_link_faults(links)
             }
-            Act::Delay(group, delay, jitter) => {
-                targets.all(group).into_iter().try_for_each(|victim| self.world.delay(victim, *delay, *jitter))
-            }
-            Act::Mend => {
-                let harmed = self.world.mend()?;
-                ensure!(harmed > 0, "not one packet was harmed");
+            Action::Delay(group, delay, jitter) => targets
+                .resolve_all(group)
+                .into_iter()
+                .try_for_each(|victim| self.network.delay(victim, *delay, *jitter)),
+            Action::HealNetwork => {
+                let affected = self.network.heal()?;
+                ensure!(affected > 0, "the network fault affected no packets");
                 Ok(())
             }
-            Act::PowerCut(group) => self.power_cut(&targets.all(group)),
-            Act::Fill => self.disks.fill(),
-            Act::Drain => self.make_room(),
-            Act::Flip(group, which, permille) => self.each(targets, group, |process| {
-                ensure!(!process.is_running(), "{} runs", process.name());
-                damage::flip(&process.data, *which, *permille)
+            Action::PowerCut(group) => self.power_cut(&targets.resolve_all(group)),
+            Action::FillDisk => self.disks.fill(),
+            Action::FreeDisk => self.free_disk(),
+            Action::FlipBits(group, kind, permille) => self.for_each_process(targets, group, |process| {
+                ensure!(!process.is_running(), "{} is still running", process.name());
+                corrupt::flip_bits(&process.data_dir, *kind, *permille)
             }),
-            Act::Tear(group, bytes) => self.each(targets, group, |process| {
-                ensure!(!process.is_running(), "{} runs", process.name());
-                damage::tear(&process.data, *bytes)
+            Action::TearLog(group, bytes) => self.for_each_process(targets, group, |process| {
+                ensure!(!process.is_running(), "{} is still running", process.name());
+                corrupt::append_torn_record(&process.data_dir, *bytes)
             }),
-            Act::Stall(group) => self.tell(&targets.all(group), Told::Stall, 1),
-            Act::StallAfter(group, syncs) => self.tell(&targets.all(group), Told::Stall, 1 + syncs),
-            Act::FailSync(group) => self.tell(&targets.all(group), Told::Fail, EIO),
-            Act::Clock(group, ahead_s) => self.tell(&targets.all(group), Told::ClockS, *ahead_s),
-            Act::Soothe(group) => self.soothe(&targets.all(group)),
-            Act::Wipe(group) => self.each(targets, group, wipe),
-            Act::TakeArchive => self.rename(ARCHIVE, AWAY),
-            Act::ReturnArchive => self.return_archive(),
-            Act::Hold(_)
-            | Act::Whole { .. }
-            | Act::Roll(_)
-            | Act::Ended(_)
-            | Act::Replaced(_)
-            | Act::LedByOthers(_)
-            | Act::Load
-            | Act::Loaded
-            | Act::AddRule { .. }
-            | Act::RuleAdded
-            | Act::Burst
-            | Act::Crowd
-            | Act::Exempt
-            | Act::SuppressAgain
-            | Act::RepeatReleases
-            | Act::Join
-            | Act::JoinZone(_)
-            | Act::Rebuilt
-            | Act::Spread
-            | Act::BackedUp
-            | Act::ListJob
-            | Act::Restore
-            | Act::Depart { .. }
-            | Act::Replace { .. }
-            | Act::Moved(_)
-            | Act::Departed
-            | Act::Flood(..)
-            | Act::Ebb => bail!("{act} takes time"),
+            Action::StallSync(group) => self.set_shim_fault(&targets.resolve_all(group), ControlField::Stall, 1),
+            Action::StallSyncAfter(group, syncs) => {
+                self.set_shim_fault(&targets.resolve_all(group), ControlField::Stall, 1 + syncs)
+            }
+            Action::FailSync(group) => self.set_shim_fault(&targets.resolve_all(group), ControlField::Fail, EIO),
+            Action::SkewClock(group, ahead_s) => {
+                self.set_shim_fault(&targets.resolve_all(group), ControlField::ClockOffset, *ahead_s)
+            }
+            Action::HealDiskAndClock(group) => self.clear_shim_faults(&targets.resolve_all(group)),
+            Action::Wipe(group) => self.for_each_process(targets, group, wipe),
+            Action::HideArchive => self.rename(ARCHIVE_DIR, HIDDEN_ARCHIVE_DIR),
+            Action::UnhideArchive => self.unhide_archive(),
+            Action::Sleep(_)
+            | Action::WaitHealthy { .. }
+            | Action::RollingRestart(_)
+            | Action::WaitExited(_)
+            | Action::WaitRepaired(_)
+            | Action::WaitSteppedDown(_)
+            | Action::StartImport
+            | Action::WaitImported
+            | Action::AddRule { .. }
+            | Action::WaitRuleAdded
+            | Action::StartWriteBurst
+            | Action::GrowFilter
+            | Action::StartExemptions
+            | Action::SuppressAgain
+            | Action::RetryRemovals
+            | Action::AddNode
+            | Action::AddNodeInZone(_)
+            | Action::WaitZoneRebuilt
+            | Action::WaitZoneTolerant
+            | Action::WaitBackedUp
+            | Action::RunListJob
+            | Action::Restore
+            | Action::DrainNode { .. }
+            | Action::ReplaceNode { .. }
+            | Action::WaitMoves(_)
+            | Action::WaitRebalanced
+            | Action::StartFlood(..)
+            | Action::StopFlood => bail!("{action} is not an immediate action"),
         }
     }
 
-    fn each(
+    fn for_each_process(
         &mut self,
-        targets: &Targets,
-        group: &Group,
-        mut what: impl FnMut(&mut Process) -> Result<()>,
+        targets: &TargetResolver,
+        group: &TargetSet,
+        mut action: impl FnMut(&mut Process) -> Result<()>,
     ) -> Result<()> {
-        targets.all(group).into_iter().try_for_each(|victim| what(self.cluster.process(victim)))
+        targets.resolve_all(group).into_iter().try_for_each(|victim| action(self.cluster.process(victim)))
     }
 
-    /// All stand still before the first is gone, so that none does anything that another's end allows.
-    fn power_cut(&mut self, victims: &[Victim]) -> Result<()> {
+    /// Pauses all victims before killing any, so that none can react to another's death.
+    fn power_cut(&mut self, victims: &[ProcessRef]) -> Result<()> {
         victims.iter().try_for_each(|victim| self.cluster.process(*victim).pause())?;
         victims.iter().try_for_each(|victim| self.cluster.process(*victim).kill9())?;
         for victim in victims {
-            let data = self.cluster.process(*victim).data.clone();
-            self.disks.lose_unsynced(&[*victim], &data)?;
+            let data_dir = self.cluster.process(*victim).data_dir.clone();
+            self.disks.lose_unsynced(&[*victim], &data_dir)?;
         }
         // The routers share the archive's disk.
-        let routers: Vec<Victim> = victims.iter().copied().filter(|victim| victim.role == Role::Router).collect();
-        let archive = self.cluster.folder().join(ARCHIVE);
+        let routers: Vec<ProcessRef> = victims.iter().copied().filter(|victim| victim.role == Role::Router).collect();
+        let archive = self.cluster.dir().join(ARCHIVE_DIR);
         if routers.len() == self.cluster.routers.len() && archive.exists() {
             self.disks.lose_unsynced(&routers, &archive)?;
         }
@@ -298,76 +342,80 @@ impl Nemesis {
     }
 
     fn rename(&self, from: &str, to: &str) -> Result<()> {
-        let folder = self.cluster.folder();
-        Ok(fs::rename(folder.join(from), folder.join(to))?)
+        let dir = self.cluster.dir();
+        Ok(fs::rename(dir.join(from), dir.join(to))?)
     }
 
-    fn return_archive(&self) -> Result<()> {
-        self.rename(AWAY, ARCHIVE)?;
+    fn unhide_archive(&self) -> Result<()> {
+        self.rename(HIDDEN_ARCHIVE_DIR, ARCHIVE_DIR)?;
         let logs = self.cluster.routers.iter().map(Process::log_text).collect::<Result<String>>()?;
-        ensure!(logs.contains(NOT_ARCHIVED), "no router has missed it");
+        ensure!(logs.contains(ARCHIVE_FAILED_LOG), "no router noticed that the archive was missing");
         Ok(())
     }
 
-    fn tell(&self, victims: &[Victim], what: Told, value: i64) -> Result<()> {
+    fn set_shim_fault(&self, victims: &[ProcessRef], field: ControlField, value: i64) -> Result<()> {
         for victim in victims {
-            self.disks.tell(*victim, Told::Harmed, 0)?;
-            self.disks.tell(*victim, what, value)?;
+            self.disks.set(*victim, ControlField::AffectedCalls, 0)?;
+            self.disks.set(*victim, field, value)?;
         }
         Ok(())
     }
 
-    fn soothe(&self, victims: &[Victim]) -> Result<()> {
+    fn clear_shim_faults(&self, victims: &[ProcessRef]) -> Result<()> {
         for victim in victims {
-            let harmed = self.disks.harmed(*victim)?;
-            for what in [Told::Stall, Told::Fail, Told::ClockS] {
-                self.disks.tell(*victim, what, 0)?;
+            let affected = self.disks.affected_calls(*victim)?;
+            for field in [ControlField::Stall, ControlField::Fail, ControlField::ClockOffset] {
+                self.disks.set(*victim, field, 0)?;
             }
-            ensure!(harmed > 0, "{victim} never met with what was wrong");
+            ensure!(affected > 0, "{victim} was never affected by the fault");
         }
         Ok(())
     }
 
-    /// The node must have seen that there was no room.
-    fn make_room(&mut self) -> Result<()> {
-        let process = self.disks.drain()?;
+    /// Fails unless the node noticed that its disk was full.
+    fn free_disk(&mut self) -> Result<()> {
+        let process = self.disks.free_space()?;
         let log = self.cluster.process(process).log_text()?;
-        ensure!(log.contains(FULL), "{process} never met with the full disk");
+        ensure!(log.contains(DISK_FULL_LOG), "{process} never noticed the full disk");
         Ok(())
     }
 
-    async fn roll(&mut self, victims: &[Victim]) -> Result<()> {
+    async fn rolling_restart(&mut self, victims: &[ProcessRef]) -> Result<()> {
         for victim in victims {
-            self.cluster.process(*victim).ask_to_end()?;
-            self.ended(&[*victim]).await?;
+            self.cluster.process(*victim).send_sigterm()?;
+            self.wait_exited(&[*victim]).await?;
             let process = self.cluster.process(*victim);
-            process.run()?;
-            process.wait_ready(READY_LIMIT).await?;
+            process.spawn()?;
+            process.wait_ready(READY_TIMEOUT).await?;
             if victim.role == Role::Node {
-                // Of all shards, not of this node's: what it held may be moving away.
-                self.cluster.wait_all_caught_up(&self.name, self.cluster.nodes.len().min(3)).await?;
+                // Wait for all shards, not only this node's, because its replicas may be moving away.
+                self.cluster.wait_all_caught_up(&self.cluster_id, self.cluster.nodes.len().min(3)).await?;
             }
         }
         Ok(())
     }
 
-    async fn ended(&mut self, victims: &[Victim]) -> Result<()> {
+    async fn wait_exited(&mut self, victims: &[ProcessRef]) -> Result<()> {
         for victim in victims {
-            let status = self.cluster.process(*victim).ended(END_LIMIT).await?;
-            ensure!(status.success(), "{victim} ended with {status} when it was asked to end");
+            let status = self.cluster.process(*victim).wait_exit(EXIT_TIMEOUT).await?;
+            ensure!(status.success(), "{victim} exited with {status} after SIGTERM");
         }
         Ok(())
     }
 
-    /// Damage that is found makes a node move its data aside; then the meta group has its replicas made anew.
-    async fn replaced(&mut self, victims: &[Victim]) -> Result<()> {
+    /// Waits until each victim has detected its corruption and moved its data aside, and the meta group has rebuilt its
+    /// replicas.
+    async fn wait_repaired(&mut self, victims: &[ProcessRef]) -> Result<()> {
         for victim in victims {
             let (cluster, log) = (&self.cluster, self.cluster.nodes[victim.index].log.clone());
-            until(HEAL_LIMIT, &format!("{victim} to be replaced by itself"), || async {
+            until(RECOVERY_TIMEOUT, &format!("{victim} to be repaired automatically"), || async {
                 let log = fs::read(&log).context("read its log")?;
-                ensure!(String::from_utf8_lossy(&log).contains(GIVEN_UP), "it has not given its data up");
+                ensure!(
+                    String::from_utf8_lossy(&log).contains(DATA_DISCARDED_LOG),
+                    "the node has not discarded its data"
+                );
                 let repairs = cluster.catalog().await?.moves.repairs;
-                ensure!(repairs.is_empty(), "not all is made anew yet: {repairs:?}");
+                ensure!(repairs.is_empty(), "repairs are still in progress: {repairs:?}");
                 Ok(Some(()))
             })
             .await?;
@@ -375,13 +423,15 @@ impl Nemesis {
         Ok(())
     }
 
-    /// By the word of those that lead: one whose disk stands still may not know yet that it leads no more.
-    async fn led_by_others(&self, victims: &[Victim]) -> Result<()> {
+    /// Waits until other nodes lead every shard. Counts only their reports, because a node with a stalled disk may not
+    /// know yet that it has been deposed.
+    async fn wait_stepped_down(&self, victims: &[ProcessRef]) -> Result<()> {
         let shards = self.cluster.catalog().await?.shard_map.replicas.len();
-        until(LEFT_LIMIT, "others to lead every shard", || async {
-            let led = self.cluster.led(&self.name).await;
-            let among = |node: &usize| victims.contains(&Victim { role: Role::Node, index: *node });
-            let others: usize = led.iter().filter(|(node, _)| !among(node)).map(|(_, led)| led).sum();
+        until(STEP_DOWN_TIMEOUT, "others to lead every shard", || async {
+            let shards_led = self.cluster.leader_counts(&self.cluster_id).await;
+            let is_victim = |node: &usize| victims.contains(&ProcessRef { role: Role::Node, index: *node });
+            let others: usize =
+                shards_led.iter().filter(|(node, _)| !is_victim(node)).map(|(_, shards_led)| shards_led).sum();
             ensure!(others >= shards, "others lead {others} of {shards} shards");
             Ok(Some(()))
         })
@@ -389,15 +439,15 @@ impl Nemesis {
         for victim in victims {
             let http = self.cluster.nodes[victim.index].http;
             until(
-                LEFT_LIMIT,
-                &format!("{victim} to be ready all the same, and to say why it leads nothing"),
+                STEP_DOWN_TIMEOUT,
+                &format!("{victim} to stay ready and report that it accepts no writes"),
                 || async {
-                    let answer = http::get(http, "/readyz").await?;
-                    let text = answer.text();
+                    let response = http::get(http, "/readyz").await?;
+                    let text = response.text();
                     ensure!(
-                        answer.status == 200 && text.contains("it accepts no writes"),
-                        "it says {}: {text}",
-                        answer.status
+                        response.status == 200 && text.contains("it accepts no writes"),
+                        "/readyz returned {}: {text}",
+                        response.status
                     );
                     Ok(Some(()))
                 },
@@ -407,33 +457,35 @@ impl Nemesis {
         Ok(())
     }
 
-    async fn heal(&mut self, replicas: usize) -> Result<()> {
-        let whole = async {
-            self.cluster.wait_ready(HEAL_LIMIT).await?;
-            self.cluster.wait_all_caught_up(&self.name, replicas).await
+    async fn wait_healthy(&mut self, replicas: usize) -> Result<()> {
+        let recovery = async {
+            self.cluster.wait_ready(RECOVERY_TIMEOUT).await?;
+            self.cluster.wait_all_caught_up(&self.cluster_id, replicas).await
         };
-        timeout(HEAL_LIMIT, whole).await.with_context(|| format!("not whole after {HEAL_LIMIT:?}"))?
+        timeout(RECOVERY_TIMEOUT, recovery)
+            .await
+            .with_context(|| format!("not recovered after {RECOVERY_TIMEOUT:?}"))?
     }
 
-    /// Makes sure that the replicas of each shard hold the same; how many live entries there are.
-    pub async fn compare(&self, replicas: usize) -> Result<u64> {
-        self.cluster.compare_replicas_of(&self.name, replicas).await
+    /// Verifies that each shard's replicas are identical, and returns the number of active entries.
+    pub async fn compare_replicas(&self, replicas: usize) -> Result<u64> {
+        self.cluster.compare_replicas_with(&self.cluster_id, replicas).await
     }
 
-    /// All went well: nothing is kept.
-    pub fn passed(self) -> Result<()> {
-        let Nemesis { mut cluster, world, disks, .. } = self;
+    /// Shuts the cluster down and deletes its data and logs.
+    pub fn clean_up(self) -> Result<()> {
+        let Nemesis { mut cluster, network, disks, .. } = self;
         cluster.kill_all()?;
         disks.unmount();
         cluster.passed()?;
-        drop((world, disks));
+        drop((network, disks));
         Ok(())
     }
 }
 
-/// Deletes all that a process holds.
+/// Empties a stopped process's data directory.
 fn wipe(process: &mut Process) -> Result<()> {
-    ensure!(!process.is_running(), "{} runs", process.name());
-    fs::remove_dir_all(&process.data).context("delete its data folder")?;
-    fs::create_dir(&process.data).context("make its data folder")
+    ensure!(!process.is_running(), "{} is still running", process.name());
+    fs::remove_dir_all(&process.data_dir).context("delete the data directory")?;
+    fs::create_dir(&process.data_dir).context("re-create the data directory")
 }

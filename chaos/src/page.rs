@@ -1,9 +1,10 @@
-//! The report page: one HTML file without scripts; faults over time, throughput, p99.9, errors.
+//! Renders a run's report as one HTML file without scripts, with charts of faults, throughput, p99.9 and errors over
+//! time.
 
 use askama::Template;
 
-use crate::figures::{Latency, Second};
-use crate::results::Results;
+use crate::results::RunResults;
+use crate::stats::{Latency, SecondStats};
 use crate::verdict::Outcome;
 
 /// Width and height of a chart.
@@ -13,7 +14,7 @@ const HEIGHT: f64 = 110.0;
 #[derive(Template)]
 #[template(path = "run.html")]
 struct RunPage<'a> {
-    results: &'a Results,
+    results: &'a RunResults,
     class: &'static str,
     outcome: &'static str,
     /// Chart units per second.
@@ -29,32 +30,32 @@ struct Chart {
     points: Vec<String>,
 }
 
-/// The whole page.
-pub fn page(results: &Results) -> String {
+/// Renders `report.html`.
+pub fn render_report(results: &RunResults) -> String {
     let (class, outcome) = match results.verdict.outcome {
         Outcome::Held => ("held", "held"),
         Outcome::Broken => ("broken", "broken"),
         Outcome::NotTried => ("not-tried", "not tried"),
     };
-    let scale = WIDTH / count(results.seconds.len().max(1));
-    let chart = |caption, value: fn(&Second) -> f64, color| {
+    let scale = WIDTH / to_f64(results.seconds.len().max(1));
+    let chart = |caption, value: fn(&SecondStats) -> f64, color| {
         let maximum = results.seconds.iter().map(value).fold(0.0, f64::max);
         let y = |second| HEIGHT - value(second) * (HEIGHT - 14.0) / maximum.max(1.0);
-        let point = |(at, second)| format!("{:.1},{:.1}", (count(at) + 0.5) * scale, y(second));
+        let point = |(index, second)| format!("{:.1},{:.1}", (to_f64(index) + 0.5) * scale, y(second));
         Chart { caption, color, maximum, points: results.seconds.iter().enumerate().map(point).collect() }
     };
     let charts = [
-        chart("checks per second", |s| count(s.checks), "#1f5fa8"),
+        chart("checks per second", |s| to_f64(s.checks), "#1f5fa8"),
         chart("p99.9 of checks, in milliseconds", |s| s.p999_ms, "#7a3fa0"),
-        chart("failed checks per second", |s| count(s.failed), "#a31515"),
-        chart("acknowledged writes per second", |s| count(s.writes), "#17692b"),
-        chart("unconfirmed writes per second", |s| count(s.unconfirmed), "#8a5a00"),
+        chart("failed checks per second", |s| to_f64(s.failed), "#a31515"),
+        chart("acknowledged writes per second", |s| to_f64(s.writes), "#17692b"),
+        chart("unconfirmed writes per second", |s| to_f64(s.unconfirmed), "#8a5a00"),
     ];
     let latencies = [("during the fault", results.figures.during), ("undisturbed", results.figures.undisturbed)];
     RunPage { results, latencies, class, outcome, scale, charts }.to_string()
 }
 
-#[allow(clippy::cast_precision_loss, reason = "counts of one run are far below what a double holds exactly")]
-fn count(of: usize) -> f64 {
-    of as f64
+#[allow(clippy::cast_precision_loss, reason = "a run's counts are small enough to be exact in an f64")]
+fn to_f64(count: usize) -> f64 {
+    count as f64
 }

@@ -1,391 +1,399 @@
-//! What is done, to whom and in which order: decided by a scenario and a seed before anything happens.
+//! The actions of a chaos round. A scenario and a seed determine them before the round starts.
 //!
-//! An [`Act`] is data. Who leads is not known before the run, so an act names its victims by what
-//! they are ([`Who`]), and a [`Targets`] says at the beginning of each round who that is.
+//! An [`Action`] is plain data. Leaders are not known in advance, so an action identifies processes by role
+//! ([`Target`]), and a [`TargetResolver`] maps the roles to processes at the start of each round.
 
 use std::fmt;
 use std::time::Duration;
 
-use dnc_tests::cluster::{Size, Victim};
+use dnc_tests::cluster::{ClusterSize, ProcessRef};
 use dnc_tests::process::Role;
 
-use crate::disk::damage::Which;
-use crate::world::Harm;
+use crate::disk::corrupt::FileKind;
+use crate::world::LinkFault;
 
-/// A process by what it is when a round begins.
+/// A process, identified by its role at the start of a round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Who {
-    /// The node that leads most shards.
+pub enum Target {
+    /// The node that leads the most shards.
     Leader,
-    /// The node that leads fewest: it follows in most.
+    /// The node that leads the fewest shards.
     Follower,
-    /// The node that is neither.
-    Other,
-    /// The meta voter that leads.
+    /// The node that is neither `Leader` nor `Follower`.
+    ThirdNode,
+    /// The leader of the meta group.
     MetaLeader,
-    /// A meta voter that follows.
+    /// A follower in the meta group.
     MetaFollower,
-    /// A router, from 0.
+    /// A router, by zero-based index.
     Router(usize),
-    /// A process by its place in the cluster.
-    The(Victim),
+    /// A specific process.
+    Process(ProcessRef),
 }
 
-/// Who is meant by several.
+/// The processes that an action affects.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Group {
-    /// These.
-    These(Vec<Who>),
-    /// All but these.
-    AllBut(Vec<Who>),
-    /// All of a role.
+pub enum TargetSet {
+    /// The listed processes.
+    Only(Vec<Target>),
+    /// Every process except the listed ones.
+    AllBut(Vec<Target>),
+    /// Every process with this role.
     All(Role),
 }
 
-/// Many callers of one tenant.
+/// A flood of concurrent clients of one tenant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Callers {
-    /// How many times as many as the routers take in.
-    pub times: usize,
-    /// The tenant.
+pub struct FloodConfig {
+    /// The number of clients, as a multiple of the routers' in-flight request limit.
+    pub load_factor: usize,
+    /// The tenant that sends the requests.
     pub tenant: &'static str,
-    /// Whether those that are refused come back when they are told to, and not long before.
-    pub patient: bool,
+    /// Whether throttled clients wait for the router's retry delay, instead of retrying much sooner.
+    pub backs_off: bool,
 }
 
-/// One thing that is done.
+/// One step of a round: injecting or removing a fault, driving a workload, or waiting.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Act {
-    /// They are killed without warning.
-    Kill(Group),
-    /// They are started again.
-    Start(Group),
-    /// They are stopped in their tracks.
-    Pause(Group),
-    /// They go on.
-    Resume(Group),
-    /// They are asked to end one after the other, started again, and are whole before the next one's turn.
-    Roll(Group),
-    /// They are asked to end, and nobody waits for it.
-    AskToEnd(Group),
-    /// They have ended as they were asked to.
-    Ended(Group),
-    /// Harm is done to all that the first send to the second, and, both ways, the other way around.
-    Harm {
-        /// Who sends.
-        from: Group,
-        /// Who should receive.
-        to: Group,
-        /// What happens to it.
-        harm: Harm,
-        /// Whether it happens to what the second send to the first as well.
+pub enum Action {
+    /// Sends SIGKILL.
+    Kill(TargetSet),
+    /// Restarts stopped processes.
+    Start(TargetSet),
+    /// Sends SIGSTOP.
+    Pause(TargetSet),
+    /// Sends SIGCONT.
+    Resume(TargetSet),
+    /// Gracefully restarts one process at a time, waiting for each to recover.
+    RollingRestart(TargetSet),
+    /// Sends SIGTERM without waiting for the exit.
+    Terminate(TargetSet),
+    /// Waits for a clean exit after `Terminate`.
+    WaitExited(TargetSet),
+    /// Drops some or all packets between two sets of processes.
+    DropPackets {
+        /// The senders.
+        from: TargetSet,
+        /// The receivers.
+        to: TargetSet,
+        /// How many packets are dropped.
+        fault: LinkFault,
+        /// Whether the fault also applies in the opposite direction.
         both_ways: bool,
     },
-    /// Whatever they send and receive comes later by the first time, and by up to the second one more.
-    Delay(Group, Duration, Duration),
-    /// The network is whole again. It must have harmed something.
-    Mend,
-    /// They stop at the same moment, and what they had not synced is gone.
-    PowerCut(Group),
-    /// Their disks do not come back from a sync.
-    Stall(Group),
-    /// The same after so many that do.
-    StallAfter(Group, i64),
-    /// Their disks fail each sync with an I/O error.
-    FailSync(Group),
-    /// Their clocks on the wall are ahead by so many seconds, or behind.
-    Clock(Group, i64),
-    /// Their disks and clocks are as they should be. What was wrong must have been met with.
-    Soothe(Group),
-    /// Their data folders are gone; they must have been killed.
-    Wipe(Group),
-    /// The small disk is filled to the last byte.
-    Fill,
-    /// There is room on the small disk again.
-    Drain,
-    /// One bit of each file of a kind is flipped, so far into it (of a thousand parts); they must have been killed.
-    Flip(Group, Which, u64),
-    /// The beginning of a record is left at the end of their logs, so many bytes of it; they must have been killed.
-    Tear(Group, u64),
-    /// Each finds the damage, gives its data up, and is replaced by itself.
-    Replaced(Group),
-    /// Every shard comes to be led by others than these, whose disks are ill: they stay ready, and say so.
-    LedByOthers(Group),
-    /// The folder of the audit log's archive is gone, as one is that is not mounted.
-    TakeArchive,
-    /// It is back. A router must have missed it.
-    ReturnArchive,
-    /// The next version of a list is being loaded; it goes on by itself.
-    Load,
-    /// The version that is being loaded is active.
-    Loaded,
-    /// A rule is being added through a router; it goes on by itself until it is acknowledged.
+    /// Delays all incoming and outgoing packets by the first duration, plus jitter of up to the second.
+    Delay(TargetSet, Duration, Duration),
+    /// Removes all network faults. Fails if they affected no packets.
+    HealNetwork,
+    /// Stops the processes simultaneously and discards their unsynced data.
+    PowerCut(TargetSet),
+    /// Makes every fsync block.
+    StallSync(TargetSet),
+    /// Lets the given number of fsyncs succeed, then makes the rest block.
+    StallSyncAfter(TargetSet, i64),
+    /// Makes every fsync fail with an I/O error.
+    FailSync(TargetSet),
+    /// Shifts the wall clock by the given number of seconds, which may be negative.
+    SkewClock(TargetSet, i64),
+    /// Removes fsync and clock faults. Fails if they had no effect.
+    HealDiskAndClock(TargetSet),
+    /// Empties the data directories. The processes must be stopped.
+    Wipe(TargetSet),
+    /// Fills the scenario's small disk completely.
+    FillDisk,
+    /// Frees the space that `FillDisk` used.
+    FreeDisk,
+    /// Flips one bit in each file of a kind, at an offset given in thousandths of its length. The processes must be
+    /// stopped.
+    FlipBits(TargetSet, FileKind, u64),
+    /// Appends a partial record of the given size in bytes to the write-ahead log. The processes must be stopped.
+    TearLog(TargetSet, u64),
+    /// Waits until each node has detected its corruption, discarded its data, and been rebuilt automatically.
+    WaitRepaired(TargetSet),
+    /// Waits until these nodes, whose disks are faulty, lead no shard. They must stay ready and report the fault.
+    WaitSteppedDown(TargetSet),
+    /// Moves the audit archive's directory away, as if it were unmounted.
+    HideArchive,
+    /// Moves the archive back. Fails unless a router noticed its absence.
+    UnhideArchive,
+    /// Starts importing the next version of a list in the background.
+    StartImport,
+    /// Waits until the imported version is active.
+    WaitImported,
+    /// Starts adding a rule in the background, retrying until it is acknowledged.
     AddRule {
-        /// Through which one, from 0.
+        /// The index of the router to use.
         router: usize,
     },
-    /// The rule is acknowledged.
-    RuleAdded,
-    /// Many numbers are being suppressed at a time, until nobody acknowledges it any more.
-    Burst,
-    /// So many numbers of one shard are suppressed that its filter must grow.
-    Crowd,
-    /// Exemptions are being granted and revoked.
-    Exempt,
-    /// Numbers are suppressed, released, and suppressed again.
+    /// Waits until the rule is acknowledged.
+    WaitRuleAdded,
+    /// Starts many concurrent opt-out writers. Each stops at its first failure.
+    StartWriteBurst,
+    /// Suppresses enough numbers in one shard to make its Bloom filter grow.
+    GrowFilter,
+    /// Starts granting and revoking exemptions in the background.
+    StartExemptions,
+    /// Suppresses numbers, removes the suppressions, and suppresses the numbers again.
     SuppressAgain,
-    /// Those releases are repeated.
-    RepeatReleases,
-    /// One more node joins; it holds nothing yet.
-    Join,
-    /// A node begins to give all of its replicas away.
-    Depart {
-        /// Which one.
-        who: Who,
-        /// Through which router it is asked for, from 0.
+    /// Resends the removal requests of `SuppressAgain`.
+    RetryRemovals,
+    /// Adds a node without replicas.
+    AddNode,
+    /// Starts moving all replicas off a node.
+    DrainNode {
+        /// The node to drain.
+        node: Target,
+        /// The index of the router to use.
         router: usize,
     },
-    /// The replicas of a node that lost its data begin to be made anew; it has come back as another node.
-    Replace {
-        /// Which one.
-        who: Who,
-        /// Through which router it is asked for, from 0.
+    /// Starts rebuilding the replicas of a node that lost its data and rejoined with a new ID.
+    ReplaceNode {
+        /// The node that lost its data.
+        node: Target,
+        /// The index of the router to use.
         router: usize,
     },
-    /// So many of these replicas have moved.
-    Moved(u32),
-    /// All of them have. A drained node holds none, and an id that was lost is retired.
-    Departed,
-    /// Many callers begin to ask.
-    Flood(Callers),
-    /// They end.
-    Ebb,
-    /// One more node joins, in the zone of this node.
-    JoinZone(usize),
-    /// The replicas of a lost zone are rebuilt in another.
-    Rebuilt,
-    /// The cluster can lose any zone again.
-    Spread,
-    /// The backup location has everything so far.
-    BackedUp,
-    /// The usual lists are loaded, if the cluster accepts them.
-    ListJob,
-    /// The cluster is restored, the window that may be missing is sent again, and the restore is confirmed.
+    /// Waits until the drain or replacement has moved the given number of replicas.
+    WaitMoves(u32),
+    /// Waits until all replicas have moved. A drained node must be empty, and a lost node's old ID is retired.
+    WaitRebalanced,
+    /// Starts a flood of check requests.
+    StartFlood(FloodConfig),
+    /// Stops the flood's clients.
+    StopFlood,
+    /// Adds a node in the zone of the node with this index.
+    AddNodeInZone(usize),
+    /// Waits until a lost zone's replicas are rebuilt in another zone.
+    WaitZoneRebuilt,
+    /// Waits until the cluster can survive the loss of any zone.
+    WaitZoneTolerant,
+    /// Waits until the backup contains all writes so far.
+    WaitBackedUp,
+    /// Imports the standard lists, if the cluster accepts them.
+    RunListJob,
+    /// Restores the cluster, resends the writes that may be missing, and confirms the restore.
     Restore,
-    /// So it stays for a while.
-    Hold(Duration),
-    /// Everybody is ready, and every replica has all that any replica of its shard has; each shard has so many.
-    Whole {
-        /// Replicas of each shard.
+    /// Leaves the current faults in place for this long.
+    Sleep(Duration),
+    /// Waits until every process is ready and every replica has caught up.
+    WaitHealthy {
+        /// The expected number of replicas per shard.
         replicas: usize,
     },
 }
 
-/// Who is who in one round.
+/// Maps each [`Target`] to a process for one round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Targets {
-    /// The node that leads most shards.
+pub struct TargetResolver {
+    /// The index of the node that leads the most shards.
     pub leader: usize,
-    /// The node that leads fewest shards.
+    /// The index of the node that leads the fewest shards.
     pub follower: usize,
-    /// The meta voter that leads.
+    /// The index of the meta leader.
     pub meta_leader: usize,
-    /// How many there are of each role.
-    pub size: Size,
+    /// The number of processes in each role.
+    pub size: ClusterSize,
 }
 
-// === impl Who ===
+// === impl Target ===
 
-impl Who {
-    /// What it is for, whoever it is.
+impl Target {
     fn role(self) -> Role {
         match self {
-            Who::Leader | Who::Follower | Who::Other => Role::Node,
-            Who::MetaLeader | Who::MetaFollower => Role::Meta,
-            Who::Router(_) => Role::Router,
-            Who::The(victim) => victim.role,
+            Target::Leader | Target::Follower | Target::ThirdNode => Role::Node,
+            Target::MetaLeader | Target::MetaFollower => Role::Meta,
+            Target::Router(_) => Role::Router,
+            Target::Process(victim) => victim.role,
         }
     }
 }
 
-// === impl Group ===
+// === impl TargetSet ===
 
-impl Group {
-    /// This one alone.
-    pub fn one(who: Who) -> Group {
-        Group::These(vec![who])
+impl TargetSet {
+    /// A set with a single process.
+    pub fn one(target: Target) -> TargetSet {
+        TargetSet::Only(vec![target])
     }
 
-    /// Everybody.
-    pub fn everybody() -> Group {
-        Group::AllBut(Vec::new())
+    /// The set of all processes in the cluster.
+    pub fn whole_cluster() -> TargetSet {
+        TargetSet::AllBut(Vec::new())
     }
 }
 
-// === impl Act ===
+// === impl Action ===
 
-impl Act {
-    /// Whether it may keep a node from answering somebody.
-    pub fn hurts_nodes(&self) -> bool {
-        let among = |group: &Group| match group {
-            Group::These(these) => these.iter().any(|who| who.role() == Role::Node),
-            Group::AllBut(_) => true,
-            Group::All(role) => *role == Role::Node,
+impl Action {
+    /// Returns whether the action can make a storage node unresponsive to any peer.
+    pub fn disrupts_nodes(&self) -> bool {
+        let includes_node = |group: &TargetSet| match group {
+            TargetSet::Only(listed) => listed.iter().any(|target| target.role() == Role::Node),
+            TargetSet::AllBut(_) => true,
+            TargetSet::All(role) => *role == Role::Node,
         };
         match self {
-            Act::Kill(group)
-            | Act::Pause(group)
-            | Act::Roll(group)
-            | Act::AskToEnd(group)
-            | Act::PowerCut(group)
-            | Act::Stall(group)
-            | Act::StallAfter(group, _)
-            | Act::FailSync(group)
-            | Act::Delay(group, ..) => among(group),
-            Act::Harm { from, to, .. } => among(from) || among(to),
+            Action::Kill(group)
+            | Action::Pause(group)
+            | Action::RollingRestart(group)
+            | Action::Terminate(group)
+            | Action::PowerCut(group)
+            | Action::StallSync(group)
+            | Action::StallSyncAfter(group, _)
+            | Action::FailSync(group)
+            | Action::Delay(group, ..) => includes_node(group),
+            Action::DropPackets { from, to, .. } => includes_node(from) || includes_node(to),
             _ => false,
         }
     }
 
-    /// The act in words, with the names of its targets.
-    pub fn told(&self, targets: &Targets) -> String {
-        let parts = [Who::Leader, Who::Follower, Who::Other, Who::MetaLeader, Who::MetaFollower];
+    /// Describes the action, including the processes that its targets resolve to.
+    pub fn describe(&self, targets: &TargetResolver) -> String {
+        let roles = [Target::Leader, Target::Follower, Target::ThirdNode, Target::MetaLeader, Target::MetaFollower];
         let text = self.to_string();
-        let played = parts.iter().filter(|who| text.contains(&who.to_string()));
-        let names: Vec<String> = played.map(|who| format!("{who} is {}", targets.of(*who))).collect();
+        let mentioned = roles.iter().filter(|target| text.contains(&target.to_string()));
+        let names: Vec<String> = mentioned.map(|target| format!("{target} is {}", targets.resolve(*target))).collect();
         if names.is_empty() { text } else { format!("{text} ({})", names.join(", ")) }
     }
 }
 
-// === impl Targets ===
+// === impl TargetResolver ===
 
-impl Targets {
-    /// Who is meant.
-    pub fn of(&self, who: Who) -> Victim {
-        let (role, index) = match who {
-            Who::Leader => (Role::Node, self.leader),
-            Who::Follower => (Role::Node, self.follower),
-            Who::Other => {
-                let rest = |node: &usize| ![self.leader, self.follower].contains(node);
-                (Role::Node, (0..self.size.nodes).find(rest).unwrap_or(self.follower))
+impl TargetResolver {
+    /// Returns the process that `target` refers to in this round.
+    pub fn resolve(&self, target: Target) -> ProcessRef {
+        let (role, index) = match target {
+            Target::Leader => (Role::Node, self.leader),
+            Target::Follower => (Role::Node, self.follower),
+            Target::ThirdNode => {
+                let is_third = |node: &usize| ![self.leader, self.follower].contains(node);
+                (Role::Node, (0..self.size.nodes).find(is_third).unwrap_or(self.follower))
             }
-            Who::MetaLeader => (Role::Meta, self.meta_leader),
-            Who::MetaFollower => (Role::Meta, (self.meta_leader + 1) % self.size.meta),
-            Who::Router(index) => (Role::Router, index),
-            Who::The(victim) => (victim.role, victim.index),
+            Target::MetaLeader => (Role::Meta, self.meta_leader),
+            Target::MetaFollower => (Role::Meta, (self.meta_leader + 1) % self.size.meta),
+            Target::Router(index) => (Role::Router, index),
+            Target::Process(victim) => (victim.role, victim.index),
         };
-        Victim { role, index }
+        ProcessRef { role, index }
     }
 
-    /// Who are meant.
-    pub fn all(&self, group: &Group) -> Vec<Victim> {
-        let of = |some: &[Who]| -> Vec<Victim> { some.iter().map(|who| self.of(*who)).collect() };
+    /// Returns the processes in `group`.
+    pub fn resolve_all(&self, group: &TargetSet) -> Vec<ProcessRef> {
+        let resolve_each =
+            |targets: &[Target]| -> Vec<ProcessRef> { targets.iter().map(|target| self.resolve(*target)).collect() };
         match group {
-            Group::These(these) => of(these),
-            Group::AllBut(these) => {
-                let these = of(these);
-                self.size.victims().into_iter().filter(|one| !these.contains(one)).collect()
+            TargetSet::Only(listed) => resolve_each(listed),
+            TargetSet::AllBut(listed) => {
+                let listed = resolve_each(listed);
+                self.size.process_refs().into_iter().filter(|process| !listed.contains(process)).collect()
             }
-            Group::All(role) => self.size.victims().into_iter().filter(|one| one.role == *role).collect(),
+            TargetSet::All(role) => {
+                self.size.process_refs().into_iter().filter(|process| process.role == *role).collect()
+            }
         }
     }
 }
 
 // === impl Display ===
 
-impl fmt::Display for Who {
+impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Who::Leader => f.write_str("the leader"),
-            Who::Follower => f.write_str("a follower"),
-            Who::Other => f.write_str("the third node"),
-            Who::MetaLeader => f.write_str("the meta leader"),
-            Who::MetaFollower => f.write_str("a meta follower"),
-            Who::Router(index) => write!(f, "router {index}"),
-            Who::The(victim) => write!(f, "{victim}"),
+            Target::Leader => f.write_str("the leader"),
+            Target::Follower => f.write_str("a follower"),
+            Target::ThirdNode => f.write_str("the third node"),
+            Target::MetaLeader => f.write_str("the meta leader"),
+            Target::MetaFollower => f.write_str("a meta follower"),
+            Target::Router(index) => write!(f, "router {index}"),
+            Target::Process(victim) => write!(f, "{victim}"),
         }
     }
 }
 
-impl fmt::Display for Group {
+impl fmt::Display for TargetSet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let join = |some: &[Who]| some.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+        let join = |targets: &[Target]| targets.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
         match self {
-            Group::These(these) => f.write_str(&join(these)),
-            Group::AllBut(these) if these.is_empty() => f.write_str("everybody"),
-            Group::AllBut(these) => write!(f, "all but {}", join(these)),
-            Group::All(role) => write!(f, "every {}", role.word()),
+            TargetSet::Only(listed) => f.write_str(&join(listed)),
+            TargetSet::AllBut(listed) if listed.is_empty() => f.write_str("all processes"),
+            TargetSet::AllBut(listed) => write!(f, "all but {}", join(listed)),
+            TargetSet::All(role) => write!(f, "every {}", role.as_str()),
         }
     }
 }
 
-impl fmt::Display for Act {
+impl fmt::Display for Action {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Act::Kill(group) => write!(f, "kill {group}"),
-            Act::Start(group) => write!(f, "start {group}"),
-            Act::Pause(group) => write!(f, "pause {group}"),
-            Act::Resume(group) => write!(f, "resume {group}"),
-            Act::Roll(group) => write!(f, "restart {group} one after the other"),
-            Act::AskToEnd(group) => write!(f, "ask {group} to end"),
-            Act::Ended(group) => write!(f, "wait until {group} has ended"),
-            Act::Harm { from, to, harm, both_ways } => {
-                let what = match harm {
-                    Harm::Cut => "cut".into(),
-                    Harm::Loss(percent) => format!("lose {percent}% of"),
+            Action::Kill(group) => write!(f, "kill {group}"),
+            Action::Start(group) => write!(f, "start {group}"),
+            Action::Pause(group) => write!(f, "pause {group}"),
+            Action::Resume(group) => write!(f, "resume {group}"),
+            Action::RollingRestart(group) => write!(f, "restart {group} one after the other"),
+            Action::Terminate(group) => write!(f, "send SIGTERM to {group}"),
+            Action::WaitExited(group) => write!(f, "wait until {group} has exited"),
+            Action::DropPackets { from, to, fault, both_ways } => {
+                let verb = match fault {
+                    LinkFault::Cut => "cut".into(),
+                    LinkFault::Loss(percent) => format!("lose {percent}% of"),
                 };
-                write!(f, "{what} {from} {} {to}", if *both_ways { "to and from" } else { "to" })
+                write!(f, "{verb} {from} {} {to}", if *both_ways { "to and from" } else { "to" })
             }
-            Act::Delay(group, delay, jitter) => {
+            Action::Delay(group, delay, jitter) => {
                 write!(f, "delay packets of {group} by {} to {} ms", delay.as_millis(), (*delay + *jitter).as_millis())
             }
-            Act::Mend => f.write_str("mend the network"),
-            Act::PowerCut(group) => write!(f, "cut the power of {group}"),
-            Act::Stall(group) => write!(f, "stall every sync of {group}"),
-            Act::StallAfter(group, syncs) => write!(f, "stall every sync of {group} after {syncs} more"),
-            Act::FailSync(group) => write!(f, "fail every sync of {group}"),
-            Act::Clock(group, ahead_s) => write!(f, "set the clock of {group} by {ahead_s:+} s"),
-            Act::Soothe(group) => write!(f, "set disk and clock of {group} right"),
-            Act::Wipe(group) => write!(f, "delete the data of {group}"),
-            Act::Fill => f.write_str("fill the small disk"),
-            Act::Drain => f.write_str("make room on the small disk"),
-            Act::Flip(group, which, permille) => {
-                write!(f, "flip a bit in each .{} of {group}, at {permille} of 1000", which.extension())
+            Action::HealNetwork => f.write_str("heal the network"),
+            Action::PowerCut(group) => write!(f, "cut the power of {group}"),
+            Action::StallSync(group) => write!(f, "stall every sync of {group}"),
+            Action::StallSyncAfter(group, syncs) => write!(f, "stall every sync of {group} after {syncs} more"),
+            Action::FailSync(group) => write!(f, "fail every sync of {group}"),
+            Action::SkewClock(group, ahead_s) => write!(f, "shift the clock of {group} by {ahead_s:+} s"),
+            Action::HealDiskAndClock(group) => write!(f, "clear the disk and clock faults of {group}"),
+            Action::Wipe(group) => write!(f, "delete the data of {group}"),
+            Action::FillDisk => f.write_str("fill the small disk"),
+            Action::FreeDisk => f.write_str("free space on the small disk"),
+            Action::FlipBits(group, kind, permille) => {
+                write!(f, "flip a bit in each .{} of {group}, at {permille} of 1000", kind.extension())
             }
-            Act::Tear(group, bytes) => write!(f, "leave {bytes} bytes of a record at the end of the log of {group}"),
-            Act::Replaced(group) => write!(f, "wait until {group} has found the damage and is replaced by itself"),
-            Act::LedByOthers(group) => write!(f, "wait until {group} leads nothing"),
-            Act::TakeArchive => f.write_str("take the archive away"),
-            Act::ReturnArchive => f.write_str("put the archive back"),
-            Act::Load => f.write_str("begin to load the next version of a list"),
-            Act::Loaded => f.write_str("wait until the next version is active"),
-            Act::AddRule { router } => write!(f, "begin to add a rule through router {router}"),
-            Act::RuleAdded => f.write_str("wait until the rule is acknowledged"),
-            Act::Burst => f.write_str("begin to suppress many numbers at a time"),
-            Act::Crowd => f.write_str("suppress so many numbers of one shard that its filter grows"),
-            Act::Exempt => f.write_str("begin to grant exemptions and to revoke them"),
-            Act::SuppressAgain => f.write_str("suppress, release and again suppress numbers"),
-            Act::RepeatReleases => f.write_str("repeat those releases"),
-            Act::Join => f.write_str("add a node"),
-            Act::Depart { who, router } => write!(f, "begin to drain {who} through router {router}"),
-            Act::Replace { who, router } => {
-                write!(f, "begin to make anew what {who} held, through router {router}")
+            Action::TearLog(group, bytes) => {
+                write!(f, "leave {bytes} bytes of a record at the end of the log of {group}")
             }
-            Act::Moved(moves) => write!(f, "wait until {moves} replicas have moved"),
-            Act::Departed => f.write_str("wait until all have moved, and whose they were holds none"),
-            Act::Flood(Callers { times, tenant, patient }) => {
-                let manners = if *patient { "" } else { "im" };
-                write!(f, "{times} times as many {manners}patient callers of tenant {tenant} as the routers take in")
+            Action::WaitRepaired(group) => write!(f, "wait until {group} has detected the corruption and is repaired"),
+            Action::WaitSteppedDown(group) => write!(f, "wait until {group} leads nothing"),
+            Action::HideArchive => f.write_str("take the archive away"),
+            Action::UnhideArchive => f.write_str("put the archive back"),
+            Action::StartImport => f.write_str("start importing the next version of a list"),
+            Action::WaitImported => f.write_str("wait until the next version is active"),
+            Action::AddRule { router } => write!(f, "start adding a rule through router {router}"),
+            Action::WaitRuleAdded => f.write_str("wait until the rule is acknowledged"),
+            Action::StartWriteBurst => f.write_str("start a burst of concurrent opt-outs"),
+            Action::GrowFilter => f.write_str("add opt-outs to one shard until its Bloom filter grows"),
+            Action::StartExemptions => f.write_str("start granting and revoking exemptions"),
+            Action::SuppressAgain => f.write_str("add, remove and re-add opt-outs"),
+            Action::RetryRemovals => f.write_str("retry those removals"),
+            Action::AddNode => f.write_str("add a node"),
+            Action::DrainNode { node, router } => write!(f, "start draining {node} through router {router}"),
+            Action::ReplaceNode { node, router } => {
+                write!(f, "start rebuilding the replicas of {node} through router {router}")
             }
-            Act::Ebb => f.write_str("end the flood of callers"),
-            Act::JoinZone(zone) => write!(f, "add a node in zone {zone}"),
-            Act::Rebuilt => f.write_str("wait until the zone's replicas are rebuilt in another"),
-            Act::Spread => f.write_str("wait until any zone may be lost"),
-            Act::BackedUp => f.write_str("wait until the change log has caught up"),
-            Act::ListJob => f.write_str("run the usual list job"),
-            Act::Restore => f.write_str("restore, resend the printed window and confirm"),
-            Act::Hold(time) => write!(f, "hold for {:.1} s", time.as_secs_f64()),
-            Act::Whole { replicas } => write!(f, "wait until all is whole, {replicas} replicas of each shard"),
+            Action::WaitMoves(moves) => write!(f, "wait until {moves} replicas have moved"),
+            Action::WaitRebalanced => f.write_str("wait until all replicas have left their old node"),
+            Action::StartFlood(FloodConfig { load_factor, tenant, backs_off }) => {
+                let prefix = if *backs_off { "" } else { "im" };
+                write!(
+                    f,
+                    "flood the routers at {load_factor}x capacity with {prefix}patient clients of tenant {tenant}"
+                )
+            }
+            Action::StopFlood => f.write_str("stop the flood"),
+            Action::AddNodeInZone(zone) => write!(f, "add a node in zone {zone}"),
+            Action::WaitZoneRebuilt => f.write_str("wait until the zone's replicas are rebuilt in another"),
+            Action::WaitZoneTolerant => f.write_str("wait until any zone may be lost"),
+            Action::WaitBackedUp => f.write_str("wait until the change log has caught up"),
+            Action::RunListJob => f.write_str("run the usual list job"),
+            Action::Restore => f.write_str("restore, resend the printed window and confirm"),
+            Action::Sleep(time) => write!(f, "hold for {:.1} s", time.as_secs_f64()),
+            Action::WaitHealthy { replicas } => write!(f, "wait until healthy, with {replicas} replicas per shard"),
         }
     }
 }
@@ -395,16 +403,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cast_names_everybody_once() {
-        let targets = Targets { leader: 2, follower: 0, meta_leader: 2, size: Size::default() };
-        let minority = vec![Who::Leader, Who::MetaLeader, Who::Router(0)];
-        let mut both = targets.all(&Group::These(minority.clone()));
+    fn set_and_its_complement_cover_each_process_once() {
+        let targets = TargetResolver { leader: 2, follower: 0, meta_leader: 2, size: ClusterSize::default() };
+        let minority = vec![Target::Leader, Target::MetaLeader, Target::Router(0)];
+        let mut both = targets.resolve_all(&TargetSet::Only(minority.clone()));
         assert_eq!(both.len(), 3);
-        assert_eq!(both[0], Victim { role: Role::Node, index: 2 });
-        both.extend(targets.all(&Group::AllBut(minority)));
+        assert_eq!(both[0], ProcessRef { role: Role::Node, index: 2 });
+        both.extend(targets.resolve_all(&TargetSet::AllBut(minority)));
         both.sort();
-        assert_eq!(both, targets.all(&Group::everybody()));
-        assert_eq!(targets.of(Who::MetaFollower).index, 0);
-        assert_eq!(targets.of(Who::Other).index, 1);
+        assert_eq!(both, targets.resolve_all(&TargetSet::whole_cluster()));
+        assert_eq!(targets.resolve(Target::MetaFollower).index, 0);
+        assert_eq!(targets.resolve(Target::ThirdNode).index, 1);
     }
 }

@@ -1,4 +1,4 @@
-//! What a run leaves behind: `verdict.json`, `history.jsonl` and `report.html`, all in one folder.
+//! Writes a run's output files to one directory: `verdict.json`, `history.jsonl` and `report.html`.
 
 use std::fmt;
 use std::fs::{self, File};
@@ -11,87 +11,87 @@ use dnc_tests::history::{Event, Moment, Operation};
 use serde::Serialize;
 use serde_json::json;
 
-use crate::figures::Second;
 use crate::page;
-use crate::plan::{Act, Targets};
-use crate::verdict::{Figures, Outcome, Verdict};
+use crate::plan::{Action, TargetResolver};
+use crate::stats::SecondStats;
+use crate::verdict::{Outcome, RunStats, Verdict};
 
-/// Everything that is told of a run.
+/// The complete results of a run, serialized as `verdict.json`.
 #[derive(Debug, Serialize)]
-pub struct Results {
-    /// What was done.
+pub struct RunResults {
+    /// The scenario's name, with a suffix for any concurrent operation.
     pub scenario: String,
-    /// What it shows if it ends well.
+    /// The property that a passing run demonstrates.
     pub proves: &'static str,
-    /// What decided all that is left to chance.
+    /// The seed for all random choices.
     pub seed: u64,
-    /// How long it was to be.
+    /// The requested duration.
     pub minutes: f64,
-    /// The bug that was planted, if there was one.
+    /// The deliberate bug that was enabled, if any.
     pub planted: Option<&'static str>,
-    /// Whether all connections were TLS, and callers needed a key.
+    /// Whether the cluster required TLS and API keys.
     pub secured: bool,
     /// Whether there was an audit log.
     pub audited: bool,
-    /// The state of the source that it was run from.
+    /// The Git commit of the source tree.
     pub commit: String,
-    /// What it has shown.
+    /// Whether the guarantees held.
     pub verdict: Verdict,
-    /// What else is told of it.
-    pub figures: Figures,
-    /// What was done, in order.
+    /// Operation counts and latencies.
+    pub figures: RunStats,
+    /// The performed actions, in order.
     pub steps: Vec<Step>,
-    /// Second by second; for the page alone.
+    /// Per-second statistics, used only by the HTML report.
     #[serde(skip)]
-    pub seconds: Vec<Second>,
-    /// All that the clients saw; a file of its own.
+    pub seconds: Vec<SecondStats>,
+    /// Every client operation, written separately to `history.jsonl`.
     #[serde(skip)]
     pub events: Vec<Event>,
 }
 
-/// One act that was performed.
+/// A performed action with its timing.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Step {
-    /// In which round, from 0.
+    /// The zero-based round number.
     pub round: usize,
-    /// What was done.
+    /// The action's description.
     pub act: String,
-    /// When it began, seconds since the history began.
+    /// The start time, in seconds since the start of the history.
     pub from_s: f64,
-    /// When it was done.
+    /// The end time, on the same scale.
     pub until_s: f64,
 }
 
 // === impl Step ===
 
 impl Step {
-    /// An act with those who played in it.
-    pub fn new(round: usize, act: &Act, targets: &Targets, from: Moment, until: Moment) -> Step {
+    /// Records an action, with the processes that it affected.
+    pub fn new(round: usize, action: &Action, targets: &TargetResolver, from: Moment, until: Moment) -> Step {
         let seconds = |moment: Moment| moment.since(Moment(0)).as_secs_f64();
-        Step { round, act: act.told(targets), from_s: seconds(from), until_s: seconds(until) }
+        Step { round, act: action.describe(targets), from_s: seconds(from), until_s: seconds(until) }
     }
 }
 
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let took = self.until_s - self.from_s;
-        write!(f, "{:6.1} s  round {}: {} ({took:.1} s)", self.from_s, self.round + 1, self.act)
+        let elapsed = self.until_s - self.from_s;
+        write!(f, "{:6.1} s  round {}: {} ({elapsed:.1} s)", self.from_s, self.round + 1, self.act)
     }
 }
 
-// === impl Results ===
+// === impl RunResults ===
 
-impl Results {
-    /// Writes the three files.
-    pub fn write(&self, folder: &Path) -> Result<()> {
-        fs::create_dir_all(folder).with_context(|| format!("make {}", folder.display()))?;
+impl RunResults {
+    /// Writes the verdict, the history and the report to `dir`.
+    pub fn write(&self, dir: &Path) -> Result<()> {
+        fs::create_dir_all(dir).with_context(|| format!("create {}", dir.display()))?;
         let verdict = serde_json::to_vec_pretty(self).context("encode the verdict")?;
-        fs::write(folder.join("verdict.json"), verdict).context("write the verdict")?;
-        self.write_history(&folder.join("history.jsonl")).context("write the history")?;
-        fs::write(folder.join("report.html"), page::page(self)).context("write the report")
+        fs::write(dir.join("verdict.json"), verdict).context("write the verdict")?;
+        self.write_history(&dir.join("history.jsonl")).context("write the history")?;
+        fs::write(dir.join("report.html"), page::render_report(self)).context("write the report")
     }
 
-    /// One operation a line. The numbers are made up.
+    /// Writes one operation per line. The phone numbers are synthetic, so they need no redaction.
     fn write_history(&self, path: &Path) -> Result<()> {
         let mut file = BufWriter::new(File::create(path)?);
         for event in &self.events {
@@ -99,7 +99,7 @@ impl Results {
                 Operation::Check(Ok(verdict)) => ("check", format!("{verdict:?}")),
                 Operation::Check(Err(error)) => ("check", format!("error: {error}")),
                 Operation::Suppress(outcome) => ("suppress", format!("{outcome:?}")),
-                Operation::Release(outcome) => ("release", format!("{outcome:?}")),
+                Operation::Remove(outcome) => ("release", format!("{outcome:?}")),
             };
             let line = json!({
                 "client": event.client,
@@ -115,40 +115,49 @@ impl Results {
     }
 }
 
-impl fmt::Display for Results {
+impl fmt::Display for RunResults {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (verdict, figures) = (&self.verdict, &self.figures);
-        for promise in &verdict.promises {
-            writeln!(f, "  {:<46} looked at {:>7} times, broken {}", promise.promise, promise.checked, promise.broken)?;
+        let (verdict, stats) = (&self.verdict, &self.figures);
+        for guarantee in &verdict.promises {
+            writeln!(
+                f,
+                "  {:<46} checked {:>7} times, broken {}",
+                guarantee.promise, guarantee.checked, guarantee.broken
+            )?;
         }
         writeln!(
             f,
-            "  {} suppressions, {} releases, {} writes of unknown outcome; {} checks failed by design",
-            figures.suppressed, figures.released, figures.unknown, verdict.failed_by_design
+            "  {} suppressions, {} removals, {} writes of unknown outcome; {} checks failed by design",
+            stats.suppressed, stats.released, stats.unknown, verdict.failed_by_design
         )?;
-        let (during, calm) = (&figures.during, &figures.undisturbed);
+        let (during, baseline) = (&stats.during, &stats.undisturbed);
         writeln!(
             f,
             "  p99.9 {} ms during the fault ({} calls, slowest {} ms), {} ms undisturbed ({} calls); longest time without a write {:.1} s",
-            during.p999_ms, during.checks, during.max_ms, calm.p999_ms, calm.checks, figures.longest_without_writes_s
+            during.p999_ms,
+            during.checks,
+            during.max_ms,
+            baseline.p999_ms,
+            baseline.checks,
+            stats.longest_without_writes_s
         )?;
-        let healed: Vec<String> = figures.healed_s.iter().map(|seconds| format!("{seconds:.1}")).collect();
-        writeln!(f, "  whole again after {} s", healed.join(", "))?;
-        for broken in verdict.broken.iter().take(5) {
-            writeln!(f, "  {broken}")?;
+        let recovery_times: Vec<String> = stats.healed_s.iter().map(|seconds| format!("{seconds:.1}")).collect();
+        writeln!(f, "  recovered after {} s", recovery_times.join(", "))?;
+        for violation in verdict.broken.iter().take(5) {
+            writeln!(f, "  {violation}")?;
         }
-        let why = verdict.why.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
-        let word = match verdict.outcome {
+        let reason = verdict.why.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
+        let label = match verdict.outcome {
             Outcome::Held => "HELD",
             Outcome::Broken => "BROKEN",
             Outcome::NotTried => "NOT TRIED",
         };
-        write!(f, "  {word} {} (seed {}, commit {}){why}", self.scenario, self.seed, self.commit)
+        write!(f, "  {label} {} (seed {}, commit {}){reason}", self.scenario, self.seed, self.commit)
     }
 }
 
-/// The commit of the source tree, and whether it has changed since; `unknown` without one.
-pub fn commit() -> String {
+/// Returns the source tree's Git commit, noting uncommitted changes, or `unknown` outside a repository.
+pub fn git_commit() -> String {
     let git = |arguments: &[&str]| run("git", &[&["-C", env!("CARGO_MANIFEST_DIR")], arguments].concat());
     let Ok(commit) = git(&["rev-parse", "--short=12", "HEAD"]) else { return "unknown".into() };
     let changed = git(&["status", "--porcelain"]).is_ok_and(|changes| !changes.trim().is_empty());

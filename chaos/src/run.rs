@@ -1,252 +1,261 @@
-//! One run: a cluster under load, a scenario done to it round after round, and the verdict.
+//! One chaos run: starts a cluster, repeats a scenario's round of faults under load, and validates the history.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use dnc_planted::Bug;
-use dnc_tests::cluster::Size;
+use dnc_tests::cluster::ClusterSize;
 use dnc_tests::history::{self, Event, Moment};
-use dnc_tests::numbers::Numbers;
-use dnc_tests::workload::{CHECK_DEADLINE, Load, Routers, Workload};
+use dnc_tests::numbers::TestNumbers;
+use dnc_tests::workload::{CHECK_DEADLINE, ClusterTarget, Workload, WorkloadConfig};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
-use crate::audit::{Audit, AuditFindings};
-use crate::figures::{self, Window};
-use crate::meanwhile::Meanwhile;
+use crate::audit::{AuditFindings, AuditWorkload};
+use crate::concurrent_op::ConcurrentOp;
 use crate::nemesis::{Nemesis, RoundError};
-use crate::plan::Act;
-use crate::results::{Results, Step, commit};
-use crate::say;
+use crate::plan::Action;
+use crate::print_line;
+use crate::results::{RunResults, Step, git_commit};
 use crate::scenarios::Scenario;
-use crate::verdict::{Evidence, Figures, Outcome, Verdict};
+use crate::stats::{self, FaultWindow};
+use crate::verdict::{Evidence, Outcome, RunStats, Verdict};
 use crate::workloads::Findings;
 
-/// Nothing is done before and after the rounds, to have something to compare with.
-pub const CALM: Duration = Duration::from_secs(8);
+/// The fault-free time before and after the rounds, which provides the baseline latency.
+pub const BASELINE: Duration = Duration::from_secs(8);
 
-/// Nothing is done between two rounds.
-const PAUSE: Duration = Duration::from_secs(3);
+/// The fault-free time between rounds.
+const ROUND_PAUSE: Duration = Duration::from_secs(3);
 
-/// What is asked of a run.
+/// The configuration of one run.
 pub struct RunOptions {
-    /// What is done.
+    /// The faults to inject.
     pub scenario: &'static Scenario,
-    /// What goes on around it.
-    pub meanwhile: Meanwhile,
-    /// Decides what is left to chance.
+    /// The operation to run during the faults.
+    pub concurrent_op: ConcurrentOp,
+    /// The seed for all random choices.
     pub seed: u64,
-    /// How long, about; one round at least.
-    pub length: Duration,
-    /// Where verdict, history and report go.
-    pub folder: PathBuf,
-    /// A bug that is planted in every process.
+    /// The approximate total time. At least one round always runs.
+    pub duration: Duration,
+    /// The directory for the verdict, history and report.
+    pub output_dir: PathBuf,
+    /// A deliberate bug to enable in every process.
     pub bug: Option<Bug>,
-    /// How long nothing is done before and after the rounds.
-    pub calm: Duration,
-    /// Whether the cluster's own data and logs are kept whatever happens.
+    /// The fault-free time before and after the rounds.
+    pub baseline: Duration,
+    /// Whether to keep the cluster's data and logs regardless of the outcome.
     pub keep: bool,
-    /// Whether all connections are TLS, and callers need a key.
+    /// Whether the cluster requires TLS and API keys.
     pub secured: bool,
-    /// Whether the routers have an archive, and its records are judged too.
+    /// Whether to enable the audit log and validate its records.
     pub audited: bool,
 }
 
-/// What was done so far.
+/// The record of the rounds so far.
 #[derive(Default)]
-struct Done {
+struct Progress {
     steps: Vec<Step>,
-    windows: Vec<Window>,
-    healed: Vec<Duration>,
-    /// Whether checks may fail because of what went on around the faults.
+    windows: Vec<FaultWindow>,
+    recovery_times: Vec<Duration>,
+    /// Whether checks may fail because of the concurrent operation.
     may_fail: bool,
-    not_tried: Option<String>,
-    not_healed: Option<String>,
+    injection_error: Option<String>,
+    recovery_error: Option<String>,
 }
 
-/// Does a scenario and judges. Whatever happens ends in a verdict; an error means that none could be written.
-pub async fn run(options: &RunOptions) -> Result<Results> {
+/// Runs a scenario and writes its results. Test failures are reported in the verdict. An error means that no verdict
+/// could be written.
+pub async fn run(options: &RunOptions) -> Result<RunResults> {
     let RunOptions { scenario, seed, .. } = options;
-    say(&format!("{}, seed {seed}: {}", options.meanwhile.of(scenario.name), scenario.proves));
-    let mut done = Done::default();
-    let results = match Nemesis::build(Size::default(), options).await {
-        Ok(nemesis) => on(options, nemesis, &mut done).await?,
+    print_line(&format!("{}, seed {seed}: {}", options.concurrent_op.run_name(scenario.name), scenario.proves));
+    let mut progress = Progress::default();
+    let results = match Nemesis::build(ClusterSize::default(), options).await {
+        Ok(nemesis) => run_on_cluster(options, nemesis, &mut progress).await?,
         Err(error) => {
-            done.not_tried = Some(format!("{error:#}"));
-            judge(options, done, &Seen::default())
+            progress.injection_error = Some(format!("{error:#}"));
+            evaluate(options, progress, &Observations::default())
         }
     };
-    results.write(&options.folder)?;
-    say(&results.to_string());
-    say(&format!("  {}", options.folder.join("report.html").display()));
+    results.write(&options.output_dir)?;
+    print_line(&results.to_string());
+    print_line(&format!("  {}", options.output_dir.join("report.html").display()));
     Ok(results)
 }
 
-/// What was seen of the cluster at the end.
+/// The data collected from the clients and the cluster at the end of a run.
 #[derive(Default)]
-struct Seen {
+struct Observations {
     events: Vec<Event>,
     sweep: Vec<Event>,
-    numbers: Option<Numbers>,
-    equal: Option<bool>,
+    numbers: Option<TestNumbers>,
+    replicas_equal: Option<bool>,
     live_entries: Option<u64>,
     workloads: Option<Findings>,
-    audited: Option<AuditFindings>,
+    audit_findings: Option<AuditFindings>,
 }
 
-async fn on(options: &RunOptions, mut nemesis: Nemesis, done: &mut Done) -> Result<Results> {
-    let load = Load { seed: options.seed, ..Load::default() };
-    let numbers = Numbers::for_clients(load.clients as usize);
+async fn run_on_cluster(options: &RunOptions, mut nemesis: Nemesis, progress: &mut Progress) -> Result<RunResults> {
+    let config = WorkloadConfig { seed: options.seed, ..WorkloadConfig::default() };
+    let numbers = TestNumbers::for_clients(config.clients as usize);
     nemesis.cluster().import(&numbers.list_files()).await?;
-    let contacts = nemesis.cluster().contacts();
+    let endpoints = nemesis.cluster().router_endpoints();
     let audit = match options.audited && !options.scenario.loses_cluster {
-        true => Some(Audit::begin(&contacts, &numbers).await.context("begin checks with call ids")?),
+        true => Some(AuditWorkload::start(&endpoints, &numbers).await.context("start the audit workload")?),
         false => None,
     };
-    let workload = Workload::start(Routers::for_clients(&contacts, load.clients)?, numbers.clone(), load);
-    rounds(options, &mut nemesis, &workload, done).await;
+    let workload = Workload::start(ClusterTarget::for_clients(&endpoints, config.clients)?, numbers.clone(), config);
+    run_rounds(options, &mut nemesis, &workload, progress).await;
     let history = workload.stop().await?;
-    let told = match audit {
+    let audit_history = match audit {
         Some(audit) => Some(audit.stop().await?),
         None => None,
     };
-    let workloads = nemesis.end_workloads().await;
-    let mut seen = Seen { events: history.events(), numbers: Some(numbers), ..Seen::default() };
-    if done.not_healed.is_none() && done.not_tried.is_none() {
-        match nemesis.compare(replicas_at_the_end(&options.scenario.acts(options.seed))).await {
-            Ok(entries) => (seen.equal, seen.live_entries) = (Some(true), Some(entries)),
+    let workloads = nemesis.finish_workloads().await;
+    let mut observed = Observations { events: history.events(), numbers: Some(numbers), ..Observations::default() };
+    if progress.recovery_error.is_none() && progress.injection_error.is_none() {
+        match nemesis.compare_replicas(final_replica_count(&options.scenario.first_round(options.seed))).await {
+            Ok(entries) => (observed.replicas_equal, observed.live_entries) = (Some(true), Some(entries)),
             Err(error) => {
-                say(&format!("  {error:#}"));
-                seen.equal = Some(false);
+                print_line(&format!("  {error:#}"));
+                observed.replicas_equal = Some(false);
             }
         }
-        seen.sweep = history.sweep(&Routers::new(&contacts)?).await;
-        if let Some(told) = told {
-            match told.judge(&seen.events).await {
-                Ok(audited) => seen.audited = Some(audited),
-                Err(error) => done.not_healed = Some(format!("{error:#}")),
+        observed.sweep = history.sweep(&ClusterTarget::new(&endpoints)?).await;
+        if let Some(audit_history) = audit_history {
+            match audit_history.validate(&observed.events).await {
+                Ok(audit_findings) => observed.audit_findings = Some(audit_findings),
+                Err(error) => progress.recovery_error = Some(format!("{error:#}")),
             }
         }
     }
     match workloads {
-        Ok(found) => seen.workloads = found,
-        // Where all else is broken it cannot end well: that must not hide what the clients saw.
+        Ok(findings) => observed.workloads = findings,
+        // This is bound to fail on a broken cluster, and must not mask the violations that the clients saw.
         Err(error) => {
-            done.not_tried.get_or_insert_with(|| format!("end what was done beside the load: {error:#}"));
+            progress.injection_error.get_or_insert_with(|| format!("finish the scenario's workloads: {error:#}"));
         }
     }
-    let results = judge(options, std::mem::take(done), &seen);
-    // What a planted bug left behind is of no use to anybody.
+    let results = evaluate(options, std::mem::take(progress), &observed);
+    // The data and logs of a failure caused by a planted bug are not worth keeping.
     if (results.verdict.outcome == Outcome::Held || options.bug.is_some()) && !options.keep {
-        nemesis.passed()?;
+        nemesis.clean_up()?;
     }
     Ok(results)
 }
 
-async fn rounds(options: &RunOptions, nemesis: &mut Nemesis, workload: &Workload, done: &mut Done) {
-    let mut dice = StdRng::seed_from_u64(options.seed);
-    let began = Instant::now();
-    tokio::time::sleep(options.calm).await;
+async fn run_rounds(options: &RunOptions, nemesis: &mut Nemesis, workload: &Workload, progress: &mut Progress) {
+    let mut rng = StdRng::seed_from_u64(options.seed);
+    let started = Instant::now();
+    tokio::time::sleep(options.baseline).await;
     loop {
-        let faults = (options.scenario.round)(&mut dice);
-        done.may_fail |= options.meanwhile.may_fail(&faults);
-        let Some(acts) = options.meanwhile.around(faults) else {
-            done.not_tried = Some(format!("{} does not go with this", options.scenario.name));
+        let faults = (options.scenario.round)(&mut rng);
+        progress.may_fail |= options.concurrent_op.may_fail(&faults);
+        let Some(actions) = options.concurrent_op.wrap(faults) else {
+            progress.injection_error = Some(format!("{} conflicts with --meanwhile", options.scenario.name));
             return;
         };
-        if let Err(trouble) = round(nemesis, workload, &acts, done).await {
-            match trouble {
-                RoundError::NotTried(error) => done.not_tried = Some(format!("{error:#}")),
-                RoundError::NotHealed(error) => done.not_healed = Some(format!("{error:#}")),
+        if let Err(failure) = run_round(nemesis, workload, &actions, progress).await {
+            match failure {
+                RoundError::InjectionFailed(error) => progress.injection_error = Some(format!("{error:#}")),
+                RoundError::NotRecovered(error) => progress.recovery_error = Some(format!("{error:#}")),
             }
             return;
         }
-        if options.scenario.once || options.meanwhile.is_once() || began.elapsed() + options.calm >= options.length {
+        if options.scenario.single_round
+            || options.concurrent_op.is_single_round()
+            || started.elapsed() + options.baseline >= options.duration
+        {
             break;
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(ROUND_PAUSE).await;
     }
-    tokio::time::sleep(options.calm).await;
+    tokio::time::sleep(options.baseline).await;
 }
 
-async fn round(nemesis: &mut Nemesis, workload: &Workload, acts: &[Act], done: &mut Done) -> Result<(), RoundError> {
-    let targets = nemesis.targets().await.context("see who leads").map_err(RoundError::NotHealed)?;
-    let round = done.windows.len();
+async fn run_round(
+    nemesis: &mut Nemesis,
+    workload: &Workload,
+    actions: &[Action],
+    progress: &mut Progress,
+) -> Result<(), RoundError> {
+    let targets = nemesis.targets().await.context("find the leaders").map_err(RoundError::NotRecovered)?;
+    let round = progress.windows.len();
     let from = workload.now();
-    done.windows.push(Window { from, until: Moment(u64::MAX) });
-    for act in acts {
-        let began = workload.now();
-        let result = nemesis.perform(act, &targets, workload).await;
+    progress.windows.push(FaultWindow { from, until: Moment(u64::MAX) });
+    for action in actions {
+        let started = workload.now();
+        let result = nemesis.perform(action, &targets, workload).await;
         let ended = workload.now();
-        let step = Step::new(round, act, &targets, began, ended);
-        say(&format!("  {step}"));
-        done.steps.push(step);
+        let step = Step::new(round, action, &targets, started, ended);
+        print_line(&format!("  {step}"));
+        progress.steps.push(step);
         result?;
-        if matches!(act, Act::Whole { .. }) {
-            done.healed.push(ended.since(began));
+        if matches!(action, Action::WaitHealthy { .. }) {
+            progress.recovery_times.push(ended.since(started));
         }
     }
-    done.windows[round].until = workload.now();
+    progress.windows[round].until = workload.now();
     Ok(())
 }
 
-fn judge(options: &RunOptions, done: Done, seen: &Seen) -> Results {
-    let world = seen.numbers.as_ref().map(Numbers::world).unwrap_or_default();
-    let report = history::check(&world, &seen.events, &seen.sweep, CHECK_DEADLINE);
-    let verdict = Verdict::of(&Evidence {
+fn evaluate(options: &RunOptions, progress: Progress, observed: &Observations) -> RunResults {
+    let ground_truth = observed.numbers.as_ref().map(TestNumbers::ground_truth).unwrap_or_default();
+    let report = history::check(&ground_truth, &observed.events, &observed.sweep, CHECK_DEADLINE);
+    let verdict = Verdict::from_evidence(&Evidence {
         report: &report,
-        swept: seen.sweep.len(),
-        bulks: figures::bulks(&seen.events),
-        windows: &done.windows,
-        may_fail: options.scenario.may_fail || done.may_fail,
-        healed: &done.healed,
-        equal: seen.equal,
-        workloads: seen.workloads.as_ref(),
-        audited: seen.audited.as_ref(),
-        not_tried: done.not_tried.as_deref(),
-        not_healed: done.not_healed.as_deref(),
+        sweep_checks: observed.sweep.len(),
+        bulk_checks: stats::count_bulk_checks(&observed.events),
+        windows: &progress.windows,
+        may_fail: options.scenario.may_fail || progress.may_fail,
+        recovery_times: &progress.recovery_times,
+        replicas_equal: observed.replicas_equal,
+        workloads: observed.workloads.as_ref(),
+        audit_findings: observed.audit_findings.as_ref(),
+        injection_error: progress.injection_error.as_deref(),
+        recovery_error: progress.recovery_error.as_deref(),
     });
-    let (during, undisturbed) = figures::latencies(&seen.events, &done.windows);
+    let (during, undisturbed) = stats::latencies(&observed.events, &progress.windows);
     let counts = report.counts;
-    let figures = Figures {
+    let run_stats = RunStats {
         checks: counts.checks,
         suppressed: counts.suppressed,
-        released: counts.released,
-        refused: counts.refused,
+        released: counts.removed,
+        refused: counts.rejected,
         unknown: counts.unknown,
         during,
         undisturbed,
-        healed_s: done.healed.iter().map(Duration::as_secs_f64).collect(),
-        longest_without_writes_s: figures::longest_without_writes(&seen.events).as_secs_f64(),
-        live_entries: seen.live_entries,
+        healed_s: progress.recovery_times.iter().map(Duration::as_secs_f64).collect(),
+        longest_without_writes_s: stats::longest_without_writes(&observed.events).as_secs_f64(),
+        live_entries: observed.live_entries,
     };
-    Results {
-        scenario: options.meanwhile.of(options.scenario.name),
+    RunResults {
+        scenario: options.concurrent_op.run_name(options.scenario.name),
         proves: options.scenario.proves,
         seed: options.seed,
-        minutes: options.length.as_secs_f64() / 60.0,
+        minutes: options.duration.as_secs_f64() / 60.0,
         planted: options.bug.map(Bug::name),
         secured: options.secured,
         audited: options.audited,
-        commit: commit(),
+        commit: git_commit(),
         verdict,
-        figures,
-        steps: done.steps,
-        seconds: figures::seconds(&seen.events),
-        events: seen.events.iter().chain(&seen.sweep).cloned().collect(),
+        figures: run_stats,
+        steps: progress.steps,
+        seconds: stats::per_second(&observed.events),
+        events: observed.events.iter().chain(&observed.sweep).cloned().collect(),
     }
 }
 
-/// How many replicas each shard has once the last round is over: what its last act waited for.
-fn replicas_at_the_end(acts: &[Act]) -> usize {
-    match acts.last() {
-        Some(Act::Whole { replicas }) => *replicas,
+/// Returns the number of replicas per shard after a round, which is the count that its last action waits for.
+fn final_replica_count(actions: &[Action]) -> usize {
+    match actions.last() {
+        Some(Action::WaitHealthy { replicas }) => *replicas,
         _ => 3,
     }
 }
 
-/// Where a run's files go if nobody says.
-pub fn folder(results: &Path, scenario: &str, seed: u64) -> PathBuf {
+/// Returns the default output directory of a run.
+pub fn output_dir(results: &Path, scenario: &str, seed: u64) -> PathBuf {
     results.join(format!("{scenario}-{seed}"))
 }

@@ -1,163 +1,175 @@
-//! What a run has shown: each promise, how often it was looked at, how often it was broken.
+//! The verdict of a chaos run: how often each guarantee was checked, and how often it was violated.
 //!
-//! A promise that was not looked at is not kept. Only [`Outcome::Held`] ends a run with status 0.
+//! A guarantee that was never checked does not count as held. Only [`Outcome::Held`] exits with status 0.
 
 use std::time::Duration;
 
-use dnc_tests::history::{Kind, Report, Violation};
+use dnc_tests::history::{Report, Violation, ViolationKind};
 use serde::Serialize;
 
 use crate::audit::AuditFindings;
-use crate::figures::{Latency, Window};
+use crate::stats::{FaultWindow, Latency};
 use crate::workloads::Findings;
 
-/// How long after a fault a check may still fail because of it, where checks may fail: one that has just begun is tried again.
-const AFTERMATH: Duration = Duration::from_secs(2);
+/// In scenarios that allow failed checks, how long after recovery a failure is still excused, because retries may be in
+/// progress.
+const GRACE_PERIOD: Duration = Duration::from_secs(2);
 
-/// The promise that workloads look at.
-const BESIDE: &str = "what is acknowledged beside the load holds";
+/// The guarantee that the scenario-specific workloads verify.
+const WORKLOAD_GUARANTEE: &str = "the scenario's workloads see no violation";
 
-/// How many broken promises are told one by one.
-const TOLD: usize = 50;
+const MAX_REPORTED_VIOLATIONS: usize = 50;
 
-/// How a run ended.
+/// The overall result of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {
-    /// Every promise was looked at and kept.
+    /// Every guarantee was checked and held.
     Held,
-    /// One was broken.
+    /// At least one guarantee was violated.
     Broken,
-    /// A fault could not be done, or a promise was not looked at: nothing was shown.
+    /// Inconclusive: a fault could not be injected, or a guarantee was never checked.
     NotTried,
 }
 
-/// One promise.
+/// The totals for one guarantee.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Promise {
-    /// What must hold.
+pub struct GuaranteeResult {
+    /// The guarantee's description.
     pub promise: &'static str,
-    /// How often it was looked at.
+    /// How often the guarantee was checked.
     pub checked: usize,
-    /// How often it did not hold.
+    /// How often the guarantee was violated.
     pub broken: usize,
 }
 
-/// What was seen of a run, all that a verdict needs.
+/// The observations that a verdict is based on.
 pub struct Evidence<'a> {
-    /// What the checker of histories found.
+    /// The history checker's report.
     pub report: &'a Report,
-    /// Checks of the last look at every number.
-    pub swept: usize,
-    /// Bulk checks.
-    pub bulks: usize,
-    /// When something was wrong.
-    pub windows: &'a [Window],
-    /// Whether checks may fail then.
+    /// The number of checks in the final sweep over all numbers.
+    pub sweep_checks: usize,
+    /// The number of bulk check requests.
+    pub bulk_checks: usize,
+    /// The periods with active faults or ongoing recovery.
+    pub windows: &'a [FaultWindow],
+    /// Whether checks may fail during `windows`.
     pub may_fail: bool,
-    /// How long each round took to be whole again.
-    pub healed: &'a [Duration],
-    /// Whether the replicas were equal at the end; nothing if they could not be compared.
-    pub equal: Option<bool>,
-    /// What was found beside the load, where a scenario has something to do there.
+    /// How long the cluster took to recover in each round.
+    pub recovery_times: &'a [Duration],
+    /// Whether the replicas were equal at the end, or `None` if they could not be compared.
+    pub replicas_equal: Option<bool>,
+    /// The findings of the scenario-specific workloads, if there were any.
     pub workloads: Option<&'a Findings>,
-    /// What was found in the audit log, where there is one.
-    pub audited: Option<&'a AuditFindings>,
-    /// What could not be done.
-    pub not_tried: Option<&'a str>,
-    /// What did not become whole.
-    pub not_healed: Option<&'a str>,
+    /// The audit log findings, if auditing was enabled.
+    pub audit_findings: Option<&'a AuditFindings>,
+    /// Why a fault could not be injected.
+    pub injection_error: Option<&'a str>,
+    /// Why the cluster did not recover.
+    pub recovery_error: Option<&'a str>,
 }
 
-/// What a run has shown.
+/// The outcome of a run, with the supporting details.
 #[derive(Clone, Debug, Serialize)]
 pub struct Verdict {
-    /// How it ended.
+    /// The overall result.
     pub outcome: Outcome,
-    /// Why, where it is not in the promises.
+    /// The reason for the outcome, if the totals alone do not explain it.
     pub why: Option<String>,
-    /// Each promise.
-    pub promises: Vec<Promise>,
-    /// Checks that failed where the design says that they may.
+    /// The totals for each guarantee.
+    pub promises: Vec<GuaranteeResult>,
+    /// Failed checks that the scenario allows.
     pub failed_by_design: usize,
-    /// Broken promises one by one, the first of them.
+    /// Descriptions of the first violations.
     pub broken: Vec<String>,
 }
 
-/// What else is told of a run; nothing of it decides.
+/// Informational statistics that do not affect the outcome.
 #[derive(Clone, Debug, Serialize)]
-pub struct Figures {
-    /// Checks, each number of a bulk for itself, those of the last look included.
+pub struct RunStats {
+    /// Checked numbers, including each number of a bulk check and of the final sweep.
     pub checks: usize,
-    /// Suppressions acknowledged.
+    /// Acknowledged opt-outs.
     pub suppressed: usize,
-    /// Releases acknowledged.
+    /// Acknowledged removals of opt-outs.
     pub released: usize,
-    /// Writes refused.
+    /// Rejected writes.
     pub refused: usize,
-    /// Writes of which the caller does not know what became.
+    /// Writes whose outcome the client never learned.
     pub unknown: usize,
-    /// Checks while something was wrong.
+    /// Check latency during faults.
     pub during: Latency,
-    /// Checks while nothing was wrong.
+    /// Check latency without faults.
     pub undisturbed: Latency,
-    /// How long each round took to be whole again once its fault was gone, seconds.
+    /// The recovery time of each round after its fault was removed, in seconds.
     pub healed_s: Vec<f64>,
-    /// The longest time without an acknowledged write, seconds.
+    /// The longest time without an acknowledged write, in seconds.
     pub longest_without_writes_s: f64,
-    /// Live entries at the end.
+    /// The number of active entries in the shards at the end.
     pub live_entries: Option<u64>,
 }
 
 // === impl Verdict ===
 
 impl Verdict {
-    /// Judges.
-    pub fn of(evidence: &Evidence<'_>) -> Verdict {
+    /// Tallies each guarantee and derives the outcome.
+    pub fn from_evidence(evidence: &Evidence<'_>) -> Verdict {
         let counts = evidence.report.counts;
         let (by_design, broken): (Vec<&Violation>, Vec<&Violation>) =
             evidence.report.violations.iter().partition(|violation| evidence.excuses(violation));
         let count = |kind| broken.iter().filter(|violation| violation.kind == kind).count();
-        let promise = |promise, checked, broken| Promise { promise, checked, broken };
-        // What was found broken was looked at.
-        let unhealed = usize::from(evidence.not_healed.is_some());
-        let mut promises = vec![
-            promise("no acknowledged suppression is lost", evidence.swept, count(Kind::Lost)),
-            promise("no false clear", counts.listed, count(Kind::FalseClear)),
-            promise("no removal comes back", counts.released, count(Kind::WrongListed)),
-            promise("one revision for each bulk", evidence.bulks, count(Kind::TwoRevisions)),
-            promise("checks fail only where the design says so", counts.checks, count(Kind::FailedCheck)),
-            promise(
-                "the replicas are equal at the end",
-                usize::from(evidence.equal.is_some()),
-                usize::from(evidence.equal == Some(false)),
+        let guarantee = |guarantee, checked, broken| GuaranteeResult { promise: guarantee, checked, broken };
+        // A failed recovery also counts as one check of that guarantee.
+        let failed_recoveries = usize::from(evidence.recovery_error.is_some());
+        let mut guarantees = vec![
+            guarantee(
+                "no acknowledged suppression is lost",
+                evidence.sweep_checks,
+                count(ViolationKind::LostSuppression),
             ),
-            promise("the cluster heals in time", evidence.healed.len() + unhealed, unhealed),
+            guarantee("no false clear", counts.listed, count(ViolationKind::FalseClear)),
+            guarantee("no removed opt-out comes back", counts.removed, count(ViolationKind::FalseListed)),
+            guarantee("each bulk check sees one revision", evidence.bulk_checks, count(ViolationKind::MixedRevisions)),
+            guarantee("checks fail only where the design allows it", counts.checks, count(ViolationKind::FailedCheck)),
+            guarantee(
+                "the replicas are equal at the end",
+                usize::from(evidence.replicas_equal.is_some()),
+                usize::from(evidence.replicas_equal == Some(false)),
+            ),
+            guarantee(
+                "the cluster heals in time",
+                evidence.recovery_times.len() + failed_recoveries,
+                failed_recoveries,
+            ),
         ];
-        let beside = evidence.workloads.map(|found| (BESIDE, found));
-        let others: Vec<_> =
-            beside.into_iter().chain(evidence.audited.into_iter().flat_map(AuditFindings::promises)).collect();
-        promises.extend(others.iter().map(|(what, found)| promise(what, found.checked, found.broken)));
-        let unseen = promises.iter().find(|promise| promise.checked == 0).map(|promise| promise.promise);
-        let outcome = if promises.iter().any(|promise| promise.broken > 0) {
+        let workloads = evidence.workloads.map(|findings| (WORKLOAD_GUARANTEE, findings));
+        let others: Vec<_> = workloads
+            .into_iter()
+            .chain(evidence.audit_findings.into_iter().flat_map(AuditFindings::guarantees))
+            .collect();
+        guarantees.extend(
+            others.iter().map(|(description, findings)| guarantee(description, findings.checked, findings.violations)),
+        );
+        let unchecked = guarantees.iter().find(|guarantee| guarantee.checked == 0).map(|guarantee| guarantee.promise);
+        let outcome = if guarantees.iter().any(|guarantee| guarantee.broken > 0) {
             Outcome::Broken
-        } else if evidence.not_tried.is_some() || unseen.is_some() {
+        } else if evidence.injection_error.is_some() || unchecked.is_some() {
             Outcome::NotTried
         } else {
             Outcome::Held
         };
-        let why = evidence.not_tried.or(evidence.not_healed).map(String::from);
-        let why = why.or_else(|| unseen.map(|promise| format!("not looked at: {promise}")));
+        let reason = evidence.injection_error.or(evidence.recovery_error).map(String::from);
+        let reason = reason.or_else(|| unchecked.map(|guarantee| format!("never checked: {guarantee}")));
         Verdict {
             outcome,
-            why,
-            promises,
+            why: reason,
+            promises: guarantees,
             failed_by_design: by_design.len(),
             broken: others
                 .iter()
-                .flat_map(|(_, found)| found.told.iter().cloned())
+                .flat_map(|(_, findings)| findings.messages.iter().cloned())
                 .chain(broken.iter().map(ToString::to_string))
-                .take(TOLD)
+                .take(MAX_REPORTED_VIOLATIONS)
                 .collect(),
         }
     }
@@ -167,8 +179,8 @@ impl Verdict {
 
 impl Evidence<'_> {
     fn excuses(&self, violation: &Violation) -> bool {
-        let touched = || self.windows.iter().any(|window| window.touches(&violation.check, AFTERMATH));
-        self.may_fail && violation.kind == Kind::FailedCheck && touched()
+        let during_fault = || self.windows.iter().any(|window| window.overlaps(&violation.check, GRACE_PERIOD));
+        self.may_fail && violation.kind == ViolationKind::FailedCheck && during_fault()
     }
 }
 
@@ -178,74 +190,74 @@ mod tests {
     use dnc_tests::history::{Counts, Event, Moment, Operation};
     use dnc_tests::numbers::number;
 
-    const S: u64 = 1_000_000_000;
-    static HEALED: [Duration; 1] = [Duration::from_secs(1)];
-    const WINDOW: Window = Window { from: Moment(10 * S), until: Moment(20 * S) };
+    const SECOND_NS: u64 = 1_000_000_000;
+    static RECOVERY_TIMES: [Duration; 1] = [Duration::from_secs(1)];
+    const WINDOW: FaultWindow = FaultWindow { from: Moment(10 * SECOND_NS), until: Moment(20 * SECOND_NS) };
 
-    fn violation(kind: Kind, at_s: u64) -> Violation {
+    fn violation(kind: ViolationKind, at_s: u64) -> Violation {
         let check = Event {
             client: 1,
             number: number(212, 150),
-            started: Moment(at_s * S),
-            ended: Moment(at_s * S + 1),
+            started: Moment(at_s * SECOND_NS),
+            ended: Moment(at_s * SECOND_NS + 1),
             operation: Operation::Check(Err("nobody".into())),
         };
-        Violation { kind, check, why: "so".into() }
+        Violation { kind, check, reason: "so".into() }
     }
 
     fn report(violations: Vec<Violation>) -> Report {
-        let counts = Counts { checks: 100, listed: 50, suppressed: 20, released: 10, ..Counts::default() };
+        let counts = Counts { checks: 100, listed: 50, suppressed: 20, removed: 10, ..Counts::default() };
         Report { counts, violations }
     }
 
     fn evidence(report: &Report) -> Evidence<'_> {
         Evidence {
             report,
-            swept: 100,
-            bulks: 10,
+            sweep_checks: 100,
+            bulk_checks: 10,
             windows: &[WINDOW],
             may_fail: false,
-            healed: &HEALED,
-            equal: Some(true),
+            recovery_times: &RECOVERY_TIMES,
+            replicas_equal: Some(true),
             workloads: None,
-            audited: None,
-            not_tried: None,
-            not_healed: None,
+            audit_findings: None,
+            injection_error: None,
+            recovery_error: None,
         }
     }
 
     #[test]
-    fn all_promises_looked_at_and_kept_hold() {
-        assert_eq!(Verdict::of(&evidence(&report(vec![]))).outcome, Outcome::Held);
+    fn run_without_violations_passes() {
+        assert_eq!(Verdict::from_evidence(&evidence(&report(vec![]))).outcome, Outcome::Held);
     }
 
     #[test]
-    fn a_fault_that_could_not_be_done_never_counts_as_held() {
+    fn failed_injection_is_inconclusive() {
         let report = report(vec![]);
-        let verdict = Verdict::of(&Evidence { not_tried: Some("no namespaces"), ..evidence(&report) });
+        let verdict = Verdict::from_evidence(&Evidence { injection_error: Some("no namespaces"), ..evidence(&report) });
         assert_eq!(verdict.outcome, Outcome::NotTried);
         assert_eq!(verdict.why.as_deref(), Some("no namespaces"));
     }
 
     #[test]
-    fn a_promise_that_was_not_looked_at_does_not_hold() {
+    fn unchecked_guarantee_is_inconclusive() {
         let report = report(vec![]);
         for evidence in [
-            Evidence { swept: 0, ..evidence(&report) },
-            Evidence { bulks: 0, ..evidence(&report) },
-            Evidence { equal: None, ..evidence(&report) },
-            Evidence { healed: &[], ..evidence(&report) },
+            Evidence { sweep_checks: 0, ..evidence(&report) },
+            Evidence { bulk_checks: 0, ..evidence(&report) },
+            Evidence { replicas_equal: None, ..evidence(&report) },
+            Evidence { recovery_times: &[], ..evidence(&report) },
         ] {
-            assert_eq!(Verdict::of(&evidence).outcome, Outcome::NotTried);
+            assert_eq!(Verdict::from_evidence(&evidence).outcome, Outcome::NotTried);
         }
     }
 
     #[test]
-    fn what_is_found_beside_the_load_counts() {
+    fn workload_findings_affect_outcome() {
         let report = report(vec![]);
         let outcome = |checked, broken| {
-            let found = Findings { checked, broken, told: Vec::new() };
-            Verdict::of(&Evidence { workloads: Some(&found), ..evidence(&report) }).outcome
+            let findings = Findings { checked, violations: broken, messages: Vec::new() };
+            Verdict::from_evidence(&Evidence { workloads: Some(&findings), ..evidence(&report) }).outcome
         };
         assert_eq!(outcome(5, 0), Outcome::Held);
         assert_eq!(outcome(5, 1), Outcome::Broken);
@@ -253,37 +265,45 @@ mod tests {
     }
 
     #[test]
-    fn what_is_found_in_the_audit_log_counts() {
+    fn audit_findings_affect_outcome() {
         let report = report(vec![]);
         let outcome = |checked, broken| {
-            let kept = || Findings { checked: 5, ..Findings::default() };
-            let strict = Findings { checked, broken, told: Vec::new() };
-            let found = AuditFindings { strict, best_effort: kept(), changes: kept(), archive: kept() };
-            Verdict::of(&Evidence { audited: Some(&found), ..evidence(&report) }).outcome
+            let passing = || Findings { checked: 5, ..Findings::default() };
+            let strict = Findings { checked, violations: broken, messages: Vec::new() };
+            let findings = AuditFindings { strict, best_effort: passing(), changes: passing(), archive: passing() };
+            Verdict::from_evidence(&Evidence { audit_findings: Some(&findings), ..evidence(&report) }).outcome
         };
         assert_eq!([outcome(5, 0), outcome(5, 1), outcome(0, 0)], [Outcome::Held, Outcome::Broken, Outcome::NotTried]);
     }
 
     #[test]
-    fn failed_checks_are_excused_where_the_design_says_so_and_nowhere_else() {
+    fn only_allowed_check_failures_during_faults_are_excused() {
         let outcome = |kind, at_s, may_fail| {
             let report = report(vec![violation(kind, at_s)]);
-            Verdict::of(&Evidence { may_fail, ..evidence(&report) }).outcome
+            Verdict::from_evidence(&Evidence { may_fail, ..evidence(&report) }).outcome
         };
-        assert_eq!(outcome(Kind::FailedCheck, 15, true), Outcome::Held);
-        assert_eq!(outcome(Kind::FailedCheck, 15, false), Outcome::Broken);
-        assert_eq!(outcome(Kind::FailedCheck, 5, true), Outcome::Broken);
-        assert_eq!(outcome(Kind::FailedCheck, 25, true), Outcome::Broken);
-        for kind in [Kind::FalseClear, Kind::Lost, Kind::WrongListed, Kind::TwoRevisions] {
+        assert_eq!(outcome(ViolationKind::FailedCheck, 15, true), Outcome::Held);
+        assert_eq!(outcome(ViolationKind::FailedCheck, 15, false), Outcome::Broken);
+        assert_eq!(outcome(ViolationKind::FailedCheck, 5, true), Outcome::Broken);
+        assert_eq!(outcome(ViolationKind::FailedCheck, 25, true), Outcome::Broken);
+        for kind in [
+            ViolationKind::FalseClear,
+            ViolationKind::LostSuppression,
+            ViolationKind::FalseListed,
+            ViolationKind::MixedRevisions,
+        ] {
             assert_eq!(outcome(kind, 15, true), Outcome::Broken, "{kind:?}");
         }
     }
 
     #[test]
-    fn what_did_not_heal_or_is_not_equal_is_broken() {
+    fn failed_recovery_or_diverged_replicas_fail_the_run() {
         let report = report(vec![]);
-        let not_healed = Evidence { not_healed: Some("node 1 is not ready"), ..evidence(&report) };
-        assert_eq!(Verdict::of(&not_healed).outcome, Outcome::Broken);
-        assert_eq!(Verdict::of(&Evidence { equal: Some(false), ..evidence(&report) }).outcome, Outcome::Broken);
+        let unrecovered = Evidence { recovery_error: Some("node 1 is not ready"), ..evidence(&report) };
+        assert_eq!(Verdict::from_evidence(&unrecovered).outcome, Outcome::Broken);
+        assert_eq!(
+            Verdict::from_evidence(&Evidence { replicas_equal: Some(false), ..evidence(&report) }).outcome,
+            Outcome::Broken
+        );
     }
 }

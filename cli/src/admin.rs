@@ -1,5 +1,5 @@
-//! Metrics and health over HTTP, in the clear: for voters, nodes, and routers with `metrics_listen`. Routers serve the same three paths at
-//! their REST port too.
+//! Plaintext HTTP endpoints for metrics and health checks, used by meta voters, nodes, and routers with
+//! `metrics_listen`. Routers also serve the same three paths on their REST port.
 
 use std::net::TcpListener;
 
@@ -12,30 +12,30 @@ use tokio_util::sync::CancellationToken;
 
 use crate::recorder::Metrics;
 
-/// Serves `/metrics`, `/healthz` (the process runs) and `/readyz` (it can do its work, and in words what it cannot) until
-/// stopped.
+/// Serves `/metrics`, `/healthz` (liveness) and `/readyz` (readiness) until `stop` is canceled. If `limitation` returns
+/// a message, such as that the disk is full, `/readyz` includes it.
 pub async fn serve(
     listener: TcpListener,
     metrics: Metrics,
     ready: watch::Receiver<bool>,
-    cannot: impl Fn() -> Option<String> + Clone + Send + Sync + 'static,
+    limitation: impl Fn() -> Option<String> + Clone + Send + Sync + 'static,
     stop: CancellationToken,
 ) -> Result<()> {
     let listener = tokio::net::TcpListener::from_std(listener).context("failed to set up the HTTP listener")?;
-    let paths = Router::new()
+    let routes = Router::new()
         .route(
             "/metrics",
             get(move || async move { ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], metrics()) }),
         )
         .route("/healthz", get(|| async { "ok\n" }))
-        .route("/readyz", get(move || async move { readiness(*ready.borrow(), cannot()) }));
-    axum::serve(listener, paths).with_graceful_shutdown(stop.cancelled_owned()).await.context("failed to serve HTTP")
+        .route("/readyz", get(move || async move { readiness(*ready.borrow(), limitation()) }));
+    axum::serve(listener, routes).with_graceful_shutdown(stop.cancelled_owned()).await.context("failed to serve HTTP")
 }
 
-fn readiness(ready: bool, cannot: Option<String>) -> (StatusCode, String) {
-    let (status, word) = if ready { (StatusCode::OK, "ready") } else { (StatusCode::SERVICE_UNAVAILABLE, "starting") };
-    let but = cannot.map(|cannot| format!(", but {cannot}")).unwrap_or_default();
-    (status, format!("{word}{but}\n"))
+fn readiness(ready: bool, limitation: Option<String>) -> (StatusCode, String) {
+    let (status, state) = if ready { (StatusCode::OK, "ready") } else { (StatusCode::SERVICE_UNAVAILABLE, "starting") };
+    let suffix = limitation.map(|limitation| format!(", but {limitation}")).unwrap_or_default();
+    (status, format!("{state}{suffix}\n"))
 }
 
 #[cfg(test)]
@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_is_ready_says_what_it_cannot_do() {
+    fn readiness_reports_limitation() {
         assert_eq!(readiness(true, None), (StatusCode::OK, "ready\n".into()));
         let full = readiness(true, Some("it accepts no writes: its disk is full".into()));
         assert_eq!(full, (StatusCode::OK, "ready, but it accepts no writes: its disk is full\n".into()));

@@ -1,4 +1,4 @@
-//! `dnc generate`: a list file of made-up numbers, as large as the national registry if need be.
+//! `dnc generate`: writes a list file of synthetic numbers, which can be as large as the National DNC Registry.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
@@ -14,8 +14,7 @@ use dnc_core::generate::{NationalList, ftc_line};
 use dnc_core::number::PhoneNumber;
 use serde::Serialize;
 
-/// Bytes that are written at a time.
-const BUFFER: usize = 1 << 20;
+const WRITE_BUFFER_BYTES: usize = 1 << 20;
 
 /// Arguments of `dnc generate`.
 #[derive(clap::Args)]
@@ -40,7 +39,7 @@ pub struct Generate {
     output: Output,
 }
 
-/// In which order numbers come.
+/// The order of the generated numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Order {
     /// Sorted, as in the National DNC Registry's files.
@@ -49,7 +48,7 @@ enum Order {
     Random,
 }
 
-/// How a number is written; the names are those of `dnc import --format`.
+/// The line format. The names match those of `dnc import --format`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 #[value(rename_all = "snake_case")]
 enum Format {
@@ -60,63 +59,67 @@ enum Format {
 }
 
 #[derive(Serialize)]
-struct Written {
+struct Summary {
     numbers: u64,
     bytes: u64,
     seconds: f64,
 }
 
 /// Writes the list.
-pub fn run(asked: &Generate) -> Result<ExitCode> {
-    let begun = Instant::now();
-    let list = NationalList::new(asked.seed, asked.numbers).context("invalid --numbers")?;
-    let out = asked.out.as_ref().filter(|path| !output::takes_stdout(path));
+pub fn run(args: &Generate) -> Result<ExitCode> {
+    let started = Instant::now();
+    let list = NationalList::new(args.seed, args.numbers).context("invalid --numbers")?;
+    let out = args.out.as_ref().filter(|path| !output::claim_if_stdout(path));
     let bytes = match out {
         Some(path) => {
             let file = File::create(path).with_context(|| format!("failed to create {}", path.display()))?;
             let (file, bytes) =
-                write(&list, asked, file).with_context(|| format!("failed to write {}", path.display()))?;
+                write_list(&list, args, file).with_context(|| format!("failed to write {}", path.display()))?;
             file.sync_all().with_context(|| format!("failed to write {}", path.display()))?;
             bytes
         }
-        None => write(&list, asked, io::stdout().lock()).context("failed to write the list")?.1,
+        None => write_list(&list, args, io::stdout().lock()).context("failed to write the list")?.1,
     };
-    let written = Written { numbers: list.numbers(), bytes, seconds: begun.elapsed().as_secs_f64() };
-    let said = match asked.output {
-        Output::Json | Output::Jsonl => serde_json::to_string(&written)?,
+    let summary = Summary { numbers: list.numbers(), bytes, seconds: started.elapsed().as_secs_f64() };
+    let message = match args.output {
+        Output::Json | Output::Jsonl => serde_json::to_string(&summary)?,
         Output::Text => format!(
             "{} numbers, {} bytes, in {:.1} s",
-            output::thousands(written.numbers),
-            output::thousands(written.bytes),
-            written.seconds
+            output::thousands(summary.numbers),
+            output::thousands(summary.bytes),
+            summary.seconds
         ),
     };
     match out {
-        Some(_) => output::line(said)?,
-        None => output::note(said),
+        Some(_) => output::line(message)?,
+        None => output::note(message),
     }
     Ok(ExitCode::SUCCESS)
 }
 
-/// Writes all numbers; gives the writer back, and how many bytes there were.
-fn write<W: Write>(list: &NationalList, asked: &Generate, to: W) -> Result<(W, u64)> {
-    let mut to = BufWriter::with_capacity(BUFFER, to);
-    let bytes = match asked.order {
-        Order::Ascending => write_all(list.ascending(), asked.format, &mut to)?,
-        Order::Random => write_all(list.shuffled(), asked.format, &mut to)?,
+/// Writes all numbers. Returns the flushed writer and the number of bytes written.
+fn write_list<W: Write>(list: &NationalList, args: &Generate, writer: W) -> Result<(W, u64)> {
+    let mut writer = BufWriter::with_capacity(WRITE_BUFFER_BYTES, writer);
+    let bytes = match args.order {
+        Order::Ascending => write_numbers(list.ascending(), args.format, &mut writer)?,
+        Order::Random => write_numbers(list.shuffled(), args.format, &mut writer)?,
     };
-    Ok((to.into_inner().map_err(io::IntoInnerError::into_error)?, bytes))
+    Ok((writer.into_inner().map_err(io::IntoInnerError::into_error)?, bytes))
 }
 
-fn write_all(numbers: impl Iterator<Item = PhoneNumber>, format: Format, to: &mut impl Write) -> io::Result<u64> {
+fn write_numbers(
+    numbers: impl Iterator<Item = PhoneNumber>,
+    format: Format,
+    writer: &mut impl Write,
+) -> io::Result<u64> {
     let mut bytes = 0;
     for number in numbers {
         let line = ftc_line(number.to_u64() % 10_000_000_000);
         match format {
-            Format::FtcFlat => to.write_all(&line)?,
+            Format::FtcFlat => writer.write_all(&line)?,
             Format::Digits => {
-                to.write_all(&line[..3])?;
-                to.write_all(&line[4..])?;
+                writer.write_all(&line[..3])?;
+                writer.write_all(&line[4..])?;
             }
         }
         bytes += if format == Format::FtcFlat { line.len() } else { line.len() - 1 } as u64;
@@ -128,25 +131,25 @@ fn write_all(numbers: impl Iterator<Item = PhoneNumber>, format: Format, to: &mu
 mod tests {
     use super::*;
 
-    fn asked(order: Order, format: Format) -> Generate {
+    fn test_args(order: Order, format: Format) -> Generate {
         Generate { numbers: 3_000, seed: 1, order, format, out: None, output: Output::Text }
     }
 
-    fn lines(asked: &Generate) -> Vec<String> {
-        let list = NationalList::new(asked.seed, asked.numbers).unwrap();
-        let (text, bytes) = write(&list, asked, Vec::new()).unwrap();
+    fn lines(args: &Generate) -> Vec<String> {
+        let list = NationalList::new(args.seed, args.numbers).unwrap();
+        let (text, bytes) = write_list(&list, args, Vec::new()).unwrap();
         assert_eq!(text.len() as u64, bytes);
         String::from_utf8(text).unwrap().lines().map(str::to_owned).collect()
     }
 
     #[test]
-    fn all_orders_and_formats_hold_the_same_numbers() {
-        let flat = lines(&asked(Order::Ascending, Format::FtcFlat));
+    fn all_orders_and_formats_contain_the_same_numbers() {
+        let flat = lines(&test_args(Order::Ascending, Format::FtcFlat));
         assert!(flat.len() == 3_000 && flat.is_sorted());
         assert!(flat.iter().all(|line| line.len() == 11 && line.as_bytes()[3] == b','));
-        let digits = lines(&asked(Order::Ascending, Format::Digits));
+        let digits = lines(&test_args(Order::Ascending, Format::Digits));
         assert_eq!(flat.iter().map(|line| line.replace(',', "")).collect::<Vec<_>>(), digits);
-        let mut random = lines(&asked(Order::Random, Format::Digits));
+        let mut random = lines(&test_args(Order::Random, Format::Digits));
         assert!(!random.is_sorted());
         random.sort_unstable();
         assert_eq!(random, digits);

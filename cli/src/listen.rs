@@ -1,4 +1,4 @@
-//! Listening sockets, bound before anything starts, so that a taken port is the first thing to be said.
+//! Binds listening sockets before a server starts, so that a port conflict is reported first.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};
@@ -8,41 +8,42 @@ use anyhow::{Context, Result};
 use crate::config::Setting;
 
 /// A bound socket and its address.
-pub struct Bound {
-    /// The socket, ready for tokio to take.
+pub struct BoundSocket {
+    /// The socket, in non-blocking mode as tokio requires.
     pub listener: TcpListener,
-    /// Its address, with the port that the system chose if it was asked to.
+    /// The local address, with the assigned port if port 0 was requested.
     pub address: SocketAddr,
 }
 
-/// Raises the limit on open files as far as a process may: shells begin with 1,024, and each subscriber takes one.
-pub fn allow_many_files() {
+/// Raises the open file limit to the hard limit. Shells default to 1,024, and each event subscriber uses one
+/// descriptor.
+pub fn raise_open_file_limit() {
     use nix::sys::resource::{Resource::RLIMIT_NOFILE, getrlimit, setrlimit};
-    // Where it cannot be raised, it stays.
-    let _ = getrlimit(RLIMIT_NOFILE).and_then(|(_, most)| setrlimit(RLIMIT_NOFILE, most, most));
+    // Best effort: on failure, the current limit stays.
+    let _ = getrlimit(RLIMIT_NOFILE).and_then(|(_, hard_limit)| setrlimit(RLIMIT_NOFILE, hard_limit, hard_limit));
 }
 
-/// Binds the address of a setting (`host:port`; port 0 lets the system choose).
-pub fn bind(setting: Setting, address: &str) -> Result<Bound> {
-    bind_plain(address).map_err(|error| {
-        let why = match error.kind() {
+/// Binds `address` (`host:port`; port 0 picks a free port). The error names `setting` as the way to change it.
+pub fn bind(setting: Setting, address: &str) -> Result<BoundSocket> {
+    bind_nonblocking(address).map_err(|error| {
+        let reason = match error.kind() {
             io::ErrorKind::AddrInUse => "the address is in use by another process".to_owned(),
             _ => error.to_string(),
         };
-        anyhow::anyhow!("cannot listen on `{address}`: {why}; change it with {setting}")
+        anyhow::anyhow!("cannot listen on `{address}`: {reason}; change it with {setting}")
     })
 }
 
-/// Binds a port of loopback that the system chooses.
-pub fn bind_loopback() -> Result<Bound> {
-    bind_plain("127.0.0.1:0").context("failed to listen on loopback")
+/// Binds a free port on loopback.
+pub fn bind_loopback() -> Result<BoundSocket> {
+    bind_nonblocking("127.0.0.1:0").context("failed to listen on loopback")
 }
 
-fn bind_plain(address: &str) -> io::Result<Bound> {
+fn bind_nonblocking(address: &str) -> io::Result<BoundSocket> {
     let listener = TcpListener::bind(address)?;
     listener.set_nonblocking(true)?;
     let address = listener.local_addr()?;
-    Ok(Bound { listener, address })
+    Ok(BoundSocket { listener, address })
 }
 
 #[cfg(test)]
@@ -50,12 +51,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_taken_port_is_named_with_the_setting_that_changes_it() {
-        let held = bind_loopback().unwrap();
-        let taken = held.address.to_string();
-        let refused = bind(Setting("grpc_listen"), &taken).err().unwrap().to_string();
-        assert!(refused.contains(&taken), "{refused}");
-        assert!(refused.contains("another process"), "{refused}");
-        assert!(refused.contains("--grpc-listen, DNC_GRPC_LISTEN or `grpc_listen`"), "{refused}");
+    fn port_conflict_error_names_address_and_setting() {
+        let existing = bind_loopback().unwrap();
+        let address = existing.address.to_string();
+        let error = bind(Setting("grpc_listen"), &address).err().unwrap().to_string();
+        assert!(error.contains(&address), "{error}");
+        assert!(error.contains("another process"), "{error}");
+        assert!(error.contains("--grpc-listen, DNC_GRPC_LISTEN or `grpc_listen`"), "{error}");
     }
 }

@@ -1,25 +1,25 @@
-//! `dnc`: the one binary. It reads settings, starts what they name and turns outcomes into exit codes.
+//! The `dnc` binary. It parses arguments and settings, runs the requested command and maps the result to an exit code.
 //!
-//! Nothing is decided here about numbers, lists or shards: servers live in `dnc-meta`, `dnc-node` and `dnc-router`, and
-//! every client command goes through a router like any other caller. Start at [`args::Command`] for what can be asked.
+//! This crate has no logic for numbers, lists or shards: the servers are in `dnc-meta`, `dnc-node` and `dnc-router`,
+//! and client commands go through a router like any other client. [`args::Command`] lists the commands.
 
 mod admin;
 mod args;
 mod bench;
 mod cert;
 mod config;
+mod data_dir;
 mod dev;
 mod drill;
-mod folder;
 mod generate;
 mod listen;
 mod metric_catalog;
 mod panics;
+mod process_metrics;
 mod recorder;
 mod roles;
 mod secret_key;
 mod telemetry;
-mod vitals;
 mod witness;
 
 use std::process::ExitCode;
@@ -31,7 +31,7 @@ use dnc_commands::{self as commands, connection, health, mistyped, output};
 
 use self::args::{Args, AuditCommand, BackupCommand, Command};
 
-// Tests count what is allocated (`dev/allocations.rs`).
+// Tests install a counting allocator instead (`dev/allocations.rs`).
 #[cfg(not(test))]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -41,78 +41,78 @@ const IS_OPTIMIZED: bool = !cfg!(debug_assertions);
 
 fn main() -> ExitCode {
     #[cfg(feature = "planted-bugs")]
-    tell_what_is_planted();
+    announce_planted_bugs();
     panics::mask_numbers();
-    let typed = args::grammar().get_matches();
-    let args = Args::from_arg_matches(&typed).unwrap_or_else(|why| why.exit());
-    listen::allow_many_files();
+    let matches = args::grammar().get_matches();
+    let args = Args::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    listen::raise_open_file_limit();
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build().context("start the runtime") {
         Ok(runtime) => runtime,
         Err(error) => return output::fail(&error),
     };
-    let done = runtime.block_on(async {
+    let result = runtime.block_on(async {
         match run(args.command).await {
-            Err(error) => Err(mistyped::explained(error, &typed).await),
-            done => done,
+            Err(error) => Err(mistyped::add_hint(error, &matches).await),
+            result => result,
         }
     });
-    // Whatever still runs has had its time to stop.
+    // Any remaining tasks have already had their grace period.
     runtime.shutdown_timeout(Duration::from_secs(1));
-    done.unwrap_or_else(|error| output::fail(&error))
+    result.unwrap_or_else(|error| output::fail(&error))
 }
 
-/// Nobody should wonder what this binary is, or run it with a bug that there is not.
+/// Announces that this build contains deliberate bugs for chaos tests, and rejects an unknown bug name at startup.
 #[cfg(feature = "planted-bugs")]
-#[allow(clippy::print_stderr, reason = "before anything can log")]
-fn tell_what_is_planted() {
+#[allow(clippy::print_stderr, reason = "logging is not set up yet")]
+fn announce_planted_bugs() {
     let bug = dnc_planted::chosen().map_or("none of them chosen", dnc_planted::Bug::name);
     eprintln!("this binary holds planted bugs: {bug}");
 }
 
 async fn run(command: Command) -> anyhow::Result<ExitCode> {
     if matches!(command, Command::Dev(_) | Command::Meta(_) | Command::Node(_) | Command::Router(_)) {
-        folder::hide_new_files();
+        data_dir::restrict_umask();
     }
     match command {
         Command::Dev(flags) => dev::run(flags).await,
         Command::Meta(flags) => roles::meta::run(flags).await,
         Command::Node(flags) => roles::node::run(flags).await,
         Command::Router(flags) => roles::router::run(flags).await,
-        Command::Check(asked) => commands::check::run(asked).await,
-        Command::Scrub(asked) => commands::scrub::run(asked).await,
-        Command::Import(asked) => commands::import::run(asked).await,
-        Command::Registry(asked) => commands::registry::run(asked).await,
-        Command::Suppress(asked) => commands::suppress::run(asked).await,
-        Command::Audit(AuditCommand::Witness(asked)) => asked.run().await.map(|()| ExitCode::SUCCESS),
-        Command::Audit(AuditCommand::Client(asked)) => commands::audit::run(*asked).await,
-        Command::Events(asked) => commands::events::run(asked).await,
-        Command::Webhook(asked) => commands::webhook::run(asked).await,
-        Command::Review(asked) => commands::review::run(asked).await,
-        Command::Hours(asked) => commands::hours::run(asked).await,
-        Command::Policy(asked) => commands::policy::run(asked).await,
-        Command::Rollout(asked) => commands::rollout::run(asked).await,
-        Command::Calls(asked) => commands::calls::run(asked).await,
-        Command::Report(asked) => commands::report::report(asked).await,
-        Command::Stats(asked) => commands::report::stats(asked).await,
-        Command::Rule(asked) => commands::rule::run(asked).await,
-        Command::Tenant(asked) => commands::tenant::run(asked).await,
-        Command::Key(asked) => commands::key::run(asked).await,
-        Command::Exempt(asked) => commands::exempt::run(asked).await,
-        Command::Decrypt(asked) => asked.run(),
-        Command::Erase(asked) => commands::erase::run(asked).await,
-        Command::Sync(asked) => commands::sync::run(asked).await,
-        Command::Cluster(asked) => commands::cluster::run(asked).await,
-        Command::Doctor(asked) => commands::doctor::run(asked).await,
-        Command::Top(asked) => commands::cluster::top::run(asked).await,
-        Command::Backup(BackupCommand::Drill(asked)) => asked.run(&commands::backup::Bar::default()).await,
-        Command::Backup(BackupCommand::Client(asked)) => commands::backup::run(asked).await,
-        Command::Cert(asked) => cert::run(asked),
-        Command::Context(asked) => connection::contexts::run(asked),
-        Command::Health(asked) => health::run(asked).await,
-        Command::Generate(asked) => tokio::task::spawn_blocking(move || generate::run(&asked)).await?,
-        Command::Bench(asked) => bench::run(asked).await,
-        Command::Completions(asked) => asked.run(),
-        Command::Man(asked) => asked.run(),
-        Command::Version(asked) => asked.run(),
+        Command::Check(args) => commands::check::run(args).await,
+        Command::Scrub(args) => commands::scrub::run(args).await,
+        Command::Import(args) => commands::import::run(args).await,
+        Command::Registry(args) => commands::registry::run(args).await,
+        Command::Suppress(args) => commands::suppress::run(args).await,
+        Command::Audit(AuditCommand::Witness(args)) => args.run().await.map(|()| ExitCode::SUCCESS),
+        Command::Audit(AuditCommand::Client(args)) => commands::audit::run(*args).await,
+        Command::Events(args) => commands::events::run(args).await,
+        Command::Webhook(args) => commands::webhook::run(args).await,
+        Command::Review(args) => commands::review::run(args).await,
+        Command::Hours(args) => commands::hours::run(args).await,
+        Command::Policy(args) => commands::policy::run(args).await,
+        Command::Rollout(args) => commands::rollout::run(args).await,
+        Command::Calls(args) => commands::calls::run(args).await,
+        Command::Report(args) => commands::report::report(args).await,
+        Command::Stats(args) => commands::report::stats(args).await,
+        Command::Rule(args) => commands::rule::run(args).await,
+        Command::Tenant(args) => commands::tenant::run(args).await,
+        Command::Key(args) => commands::key::run(args).await,
+        Command::Exempt(args) => commands::exempt::run(args).await,
+        Command::Decrypt(args) => args.run(),
+        Command::Erase(args) => commands::erase::run(args).await,
+        Command::Sync(args) => commands::sync::run(args).await,
+        Command::Cluster(args) => commands::cluster::run(args).await,
+        Command::Doctor(args) => commands::doctor::run(args).await,
+        Command::Top(args) => commands::cluster::top::run(args).await,
+        Command::Backup(BackupCommand::Drill(args)) => args.run(&commands::backup::BackupProgressBar::default()).await,
+        Command::Backup(BackupCommand::Client(args)) => commands::backup::run(args).await,
+        Command::Cert(args) => cert::run(args),
+        Command::Context(args) => connection::contexts::run(args),
+        Command::Health(args) => health::run(args).await,
+        Command::Generate(args) => tokio::task::spawn_blocking(move || generate::run(&args)).await?,
+        Command::Bench(args) => bench::run(args).await,
+        Command::Completions(args) => args.run(),
+        Command::Man(args) => args.run(),
+        Command::Version(args) => args.run(),
     }
 }

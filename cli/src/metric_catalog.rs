@@ -36,9 +36,9 @@ once it has a value. For the alerts that use them, see the [runbooks](../runbook
 ";
 
     /// Collects the `dnc_` and `process_` string literals of all source files that record metrics.
-    fn recorded(path: &Path, names: &mut BTreeSet<String>) {
+    fn collect_metric_names(path: &Path, names: &mut BTreeSet<String>) {
         if path.is_dir() {
-            path.read_dir().unwrap().for_each(|entry| recorded(&entry.unwrap().path(), names));
+            path.read_dir().unwrap().for_each(|entry| collect_metric_names(&entry.unwrap().path(), names));
         } else if path.extension().is_some_and(|extension| extension == "rs") {
             let source = std::fs::read_to_string(path).unwrap();
             let source = source.split("\nmod tests {").next().unwrap();
@@ -53,7 +53,7 @@ once it has a value. For the alerts that use them, see the [runbooks](../runbook
     fn the_catalog_has_exactly_the_metrics_that_the_code_records() {
         let mut names = BTreeSet::new();
         for directory in ["cli", "common", "consensus", "core", "node", "proto", "raft-meta", "router"] {
-            recorded(&Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(directory), &mut names);
+            collect_metric_names(&Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(directory), &mut names);
         }
         let cataloged: BTreeSet<String> = rows().map(|[name, ..]| name.to_owned()).collect();
         assert_eq!(Vec::from_iter(names.symmetric_difference(&cataloged)), [""; 0]);

@@ -1,4 +1,5 @@
-//! Logs and traces. Logs go to stderr, one JSON object a line; traces go to an OTLP endpoint when one is configured.
+//! Sets up logging and tracing. Logs go to stderr, as text or one JSON object per line. Traces go to an OTLP endpoint
+//! if one is configured.
 
 use std::io::IsTerminal;
 use std::time::Duration;
@@ -19,19 +20,22 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer};
 
-/// The variable that says what is logged, as `level` or `target=level`, separated by commas.
-const FILTER: &str = "DNC_LOG";
-/// What servers log unless told. openraft warns of every message to a peer that is down, for every group, and calls it an
-/// error that a stopped group does not answer or take heartbeats; h2 warns of each connection on which callers have given up many calls, and
-/// not of whose it is. What an operator needs of that is logged and counted by our own code.
-pub const SERVER: &str = "info,openraft=error,openraft::raft=off,openraft::core::heartbeat=off,h2=error";
-/// What `dnc dev` logs unless told: less, for its terminal. While it starts, voters and nodes look for each other.
-pub const DEV: &str =
+/// The environment variable with the log filter: a comma-separated list of `level` or `target=level`.
+const FILTER_ENV: &str = "DNC_LOG";
+/// The default log filter for servers, which silences two noisy libraries. openraft warns about every message to a down
+/// peer, in every group, and logs errors when a stopped group does not respond or accept heartbeats. h2 warns about
+/// each connection with many canceled calls, without identifying the client. Our own code logs and counts what an
+/// operator needs to know about these.
+pub const SERVER_FILTER: &str = "info,openraft=error,openraft::raft=off,openraft::core::heartbeat=off,h2=error";
+/// The default log filter for `dnc dev`. It is quieter, for a terminal, and hides the warnings from voters and nodes
+/// discovering each other at startup.
+pub const DEV_FILTER: &str =
     "warn,openraft=error,openraft::raft=off,openraft::core::heartbeat=off,h2=error,dnc_meta_client::follow=error";
-/// Whose spans are traced, whatever is logged: our own, not those of the libraries below.
-const TRACED: [&str; 5] = ["dnc_router", "dnc_node", "dnc_meta", "dnc_meta_client", "dnc_consensus"];
-/// The crates that `dnc_router` is made of. Who names it in a filter means them too.
-const ROUTERS: [&str; 22] = [
+/// The crates whose spans are exported regardless of the log filter, along with `ROUTER_CRATES`. Third-party libraries
+/// are not traced.
+const TRACED_CRATES: [&str; 5] = ["dnc_router", "dnc_node", "dnc_meta", "dnc_meta_client", "dnc_consensus"];
+/// The crates that make up the router. A filter directive for `dnc_router` also applies to them.
+const ROUTER_CRATES: [&str; 22] = [
     "dnc_api",
     "dnc_audit",
     "dnc_backup",
@@ -55,12 +59,12 @@ const ROUTERS: [&str; 22] = [
     "dnc_shortcut",
     "dnc_tenants",
 ];
-/// How long one export of traces may take.
-const EXPORT_LIMIT: Duration = Duration::from_secs(3);
-/// How long the last traces may take when the process ends: within the shutdown's own limit.
-const FLUSH_LIMIT: Duration = Duration::from_secs(2);
+/// Timeout for exporting one batch of spans.
+const EXPORT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Timeout for flushing spans at exit. It must fit within the shutdown timeout.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How log lines look.
+/// The format of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum LogFormat {
@@ -70,102 +74,109 @@ pub enum LogFormat {
     Json,
 }
 
-/// What to log and where to send traces.
+/// Logging and tracing options.
 pub struct Options {
-    /// How log lines look.
+    /// The format of log lines.
     pub format: LogFormat,
-    /// What is logged unless `DNC_LOG` says otherwise.
+    /// The default log filter. `DNC_LOG` overrides it.
     pub filter: &'static str,
-    /// Where traces go (`http://host:4317`); empty for nowhere.
+    /// The OTLP endpoint for traces (`http://host:4317`). If empty, the standard `OTEL_` environment variables apply,
+    /// and without those, traces are not exported.
     pub otlp_endpoint: String,
     /// The service's name in traces.
     pub service: &'static str,
-    /// Tells this process from the others of its service.
+    /// Distinguishes this process from other instances of its service.
     pub instance: String,
 }
 
-/// Keeps telemetry going; [`Telemetry::finish`] sends what is left.
+/// Keeps the trace exporter running. Call [`Telemetry::finish`] to flush it.
 pub struct Telemetry {
     traces: Option<SdkTracerProvider>,
 }
 
 /// Starts logs and traces for the process. Call it once, within the runtime.
 pub fn start(options: Options) -> Result<Telemetry> {
-    let filter = match std::env::var(FILTER) {
-        Ok(text) => EnvFilter::try_new(with_crates(&text)).with_context(|| format!("read {FILTER}"))?,
+    let filter = match std::env::var(FILTER_ENV) {
+        Ok(text) => EnvFilter::try_new(expand_filter(&text)).with_context(|| format!("read {FILTER_ENV}"))?,
         Err(_) => EnvFilter::new(options.filter),
     };
-    let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
-    let lines = match options.format {
-        LogFormat::Json => lines.json().flatten_event(true).with_current_span(true).with_span_list(false).boxed(),
-        LogFormat::Text => lines.compact().with_target(false).with_ansi(std::io::stderr().is_terminal()).boxed(),
+    let log_layer = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
+    let log_layer = match options.format {
+        LogFormat::Json => log_layer.json().flatten_event(true).with_current_span(true).with_span_list(false).boxed(),
+        LogFormat::Text => log_layer.compact().with_target(false).with_ansi(std::io::stderr().is_terminal()).boxed(),
     };
-    let told = |name| std::env::var(name).ok().filter(|endpoint| !endpoint.is_empty());
+    let from_env = |name| std::env::var(name).ok().filter(|endpoint| !endpoint.is_empty());
     let endpoint = Some(options.otlp_endpoint).filter(|endpoint| !endpoint.is_empty());
-    // The variables that all programs with OpenTelemetry know.
+    // Fall back to the standard OpenTelemetry environment variables.
     let endpoint = endpoint
-        .or_else(|| told(opentelemetry_otlp::OTEL_EXPORTER_OTLP_TRACES_ENDPOINT))
-        .or_else(|| told(opentelemetry_otlp::OTEL_EXPORTER_OTLP_ENDPOINT));
-    let traces = endpoint.map(|endpoint| exporter(&endpoint, options.service, options.instance)).transpose()?;
-    let spans = traces.as_ref().map(|provider| {
-        let spans = tracing_opentelemetry::layer().with_tracer(provider.tracer("dnc"));
-        spans.with_filter(filter_fn(is_traced).with_max_level_hint(LevelFilter::DEBUG))
+        .or_else(|| from_env(opentelemetry_otlp::OTEL_EXPORTER_OTLP_TRACES_ENDPOINT))
+        .or_else(|| from_env(opentelemetry_otlp::OTEL_EXPORTER_OTLP_ENDPOINT));
+    let traces = endpoint.map(|endpoint| tracer_provider(&endpoint, options.service, options.instance)).transpose()?;
+    let trace_layer = traces.as_ref().map(|provider| {
+        let trace_layer = tracing_opentelemetry::layer().with_tracer(provider.tracer("dnc"));
+        trace_layer.with_filter(filter_fn(is_traced).with_max_level_hint(LevelFilter::DEBUG))
     });
-    let lines = lines.with_filter(filter);
-    tracing_subscriber::registry().with(lines).with(spans).try_init().context("initialize logging")?;
+    let log_layer = log_layer.with_filter(filter);
+    tracing_subscriber::registry().with(log_layer).with(trace_layer).try_init().context("initialize logging")?;
     Ok(Telemetry { traces })
 }
 
-/// Spans down to debug: a check's costs too much to be made where nobody looks. What is logged in them from info on.
-fn is_traced(of: &Metadata<'_>) -> bool {
-    let level = if of.is_span() { Level::DEBUG } else { Level::INFO };
-    *of.level() <= level
-        && of.target().split("::").next().is_some_and(|of| TRACED.contains(&of) || ROUTERS.contains(&of))
+/// Selects our own spans at DEBUG and above, and our events at INFO and above. The spans of checks are DEBUG because
+/// they are too expensive to create when tracing is off.
+fn is_traced(source: &Metadata<'_>) -> bool {
+    let level = if source.is_span() { Level::DEBUG } else { Level::INFO };
+    *source.level() <= level
+        && source
+            .target()
+            .split("::")
+            .next()
+            .is_some_and(|source| TRACED_CRATES.contains(&source) || ROUTER_CRATES.contains(&source))
 }
 
-fn exporter(endpoint: &str, service: &'static str, instance: String) -> Result<SdkTracerProvider> {
+fn tracer_provider(endpoint: &str, service: &'static str, instance: String) -> Result<SdkTracerProvider> {
     let mut exporter =
-        opentelemetry_otlp::SpanExporter::builder().with_tonic().with_endpoint(endpoint).with_timeout(EXPORT_LIMIT);
+        opentelemetry_otlp::SpanExporter::builder().with_tonic().with_endpoint(endpoint).with_timeout(EXPORT_TIMEOUT);
     if endpoint.starts_with("https://") {
         exporter = exporter.with_tls_config(ClientTlsConfig::new().with_enabled_roots());
     }
     let exporter = exporter
         .build()
         .with_context(|| format!("send traces to `{endpoint}` (--otlp-endpoint, DNC_OTLP_ENDPOINT)"))?;
-    let named = std::env::var_os("OTEL_SERVICE_NAME").is_some();
-    let resource = if named { Resource::builder() } else { Resource::builder().with_service_name(service) };
+    let has_service_name = std::env::var_os("OTEL_SERVICE_NAME").is_some();
+    let resource = if has_service_name { Resource::builder() } else { Resource::builder().with_service_name(service) };
     let resource = resource
         .with_attribute(KeyValue::new("service.instance.id", instance))
         .with_attribute(KeyValue::new("service.version", env!("CARGO_PKG_VERSION")))
         .build();
     opentelemetry::global::set_text_map_propagator(TraceContextPropagator::new());
-    // The batch processor's queue is bounded: what an endpoint that is down does not take is dropped, never waited for.
+    // The batch processor's queue is bounded: if the endpoint is down, it drops spans and never blocks.
     Ok(SdkTracerProvider::builder().with_batch_exporter(exporter).with_resource(resource).build())
 }
 
 // === impl Telemetry ===
 
 impl Telemetry {
-    /// Sends what is left, within a limit.
+    /// Flushes pending spans, with a timeout.
     pub async fn finish(self) {
         let Some(traces) = self.traces else { return };
-        // It blocks its thread; the exporter's connection needs the others.
-        let flushed = tokio::task::spawn_blocking(move || traces.shutdown_with_timeout(FLUSH_LIMIT)).await;
+        // Shutdown blocks its thread, and the exporter's connection needs the runtime's workers.
+        let flushed = tokio::task::spawn_blocking(move || traces.shutdown_with_timeout(FLUSH_TIMEOUT)).await;
         if let Ok(Err(error)) = flushed {
             tracing::warn!(%error, "failed to flush traces");
         }
     }
 }
 
-/// The filter, with what it says of the router said of the crates that it is made of. What it says of those itself comes later, and counts.
-fn with_crates(filter: &str) -> String {
+/// Applies the filter's directives for `dnc_router` to each of the router's crates. The original filter comes last, so
+/// an explicit directive for one of those crates wins.
+fn expand_filter(filter: &str) -> String {
     let expand = |alias: &str, crates: &[&str]| -> String {
         let levels = filter.split(',').filter_map(|part| part.trim().strip_prefix(alias));
         let levels = levels.filter(|level| level.is_empty() || level.starts_with('='));
         levels.flat_map(|level| crates.iter().map(move |name| format!("{name}{level},"))).collect()
     };
-    // Released filters can name crates that have since been split.
-    expand("dnc_router", &ROUTERS)
+    // Filters written for earlier releases can name crates that have since been split.
+    expand("dnc_router", &ROUTER_CRATES)
         + &expand("dnc_admin", &["dnc_backup", "dnc_operate", "dnc_reports", "dnc_tenants"])
         + &expand("dnc_audit", &["dnc_compliance"])
         + filter
@@ -179,25 +190,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_filter_for_the_router_holds_for_all_that_it_is_made_of() {
-        assert_eq!(with_crates("info,dnc_node=debug"), "info,dnc_node=debug");
-        let whole = with_crates("info, dnc_router=debug");
-        assert!(whole.ends_with(",info, dnc_router=debug"), "{whole}");
+    fn router_filter_applies_to_all_router_crates() {
+        assert_eq!(expand_filter("info,dnc_node=debug"), "info,dnc_node=debug");
+        let expanded = expand_filter("info, dnc_router=debug");
+        assert!(expanded.ends_with(",info, dnc_router=debug"), "{expanded}");
         let router = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../router");
         let entries =
             ["", "check", "services"].into_iter().flat_map(|group| router.join(group).read_dir().unwrap().flatten());
         for manifest in entries.filter_map(|entry| std::fs::read_to_string(entry.path().join("Cargo.toml")).ok()) {
             let name = manifest.split('"').nth(1).unwrap().replace('-', "_");
-            assert!(whole.contains(&format!("{name}=debug,")), "{name} is not in {whole}");
+            assert!(expanded.contains(&format!("{name}=debug,")), "{name} is not in {expanded}");
         }
-        assert!(with_crates("dnc_admin=debug").contains("dnc_backup=debug,"));
-        assert_eq!(with_crates("dnc_router::api=debug"), "dnc_router::api=debug");
+        assert!(expand_filter("dnc_admin=debug").contains("dnc_backup=debug,"));
+        assert_eq!(expand_filter("dnc_router::api=debug"), "dnc_router::api=debug");
     }
 
     #[test]
-    fn spans_are_traced_down_to_debug_and_only_our_own() {
-        struct Count(Arc<AtomicUsize>);
-        impl<S: tracing::Subscriber> Layer<S> for Count {
+    fn traces_only_our_spans_at_debug_and_above() {
+        struct CountingLayer(Arc<AtomicUsize>);
+        impl<S: tracing::Subscriber> Layer<S> for CountingLayer {
             fn on_new_span(
                 &self,
                 _: &tracing::span::Attributes<'_>,
@@ -211,8 +222,9 @@ mod tests {
                 self.0.fetch_add(100, Ordering::Relaxed);
             }
         }
-        let seen = Arc::new(AtomicUsize::new(0));
-        let layer = Count(Arc::clone(&seen)).with_filter(filter_fn(is_traced).with_max_level_hint(LevelFilter::DEBUG));
+        let count = Arc::new(AtomicUsize::new(0));
+        let layer =
+            CountingLayer(Arc::clone(&count)).with_filter(filter_fn(is_traced).with_max_level_hint(LevelFilter::DEBUG));
         tracing::subscriber::with_default(tracing_subscriber::registry().with(layer), || {
             drop(tracing::debug_span!(target: "dnc_router::api::checks", "ours"));
             drop(tracing::trace_span!(target: "dnc_router", "too fine"));
@@ -220,6 +232,6 @@ mod tests {
             tracing::info!(target: "dnc_node", "ours");
             tracing::debug!(target: "dnc_node", "too fine");
         });
-        assert_eq!(seen.load(Ordering::Relaxed), 101);
+        assert_eq!(count.load(Ordering::Relaxed), 101);
     }
 }

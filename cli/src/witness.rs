@@ -1,4 +1,5 @@
-//! A witness of one log (C2SP `tlog-witness`), for a machine that the log's operator does not control.
+//! `dnc audit witness`: a server that co-signs an audit log's checkpoints as long as the log is append-only (C2SP
+//! `tlog-witness`). It should run on a machine that the log's operator does not control.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -10,27 +11,26 @@ use axum::extract::DefaultBodyLimit;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
-use dnc_commands::audit::verify::public_key;
-use dnc_commands::whole::Whole;
+use dnc_commands::atomic_output::AtomicOutput;
+use dnc_commands::audit::verify::parse_public_key;
 use dnc_commands::{output, shutdown};
 use dnc_proof::checkpoint::Checkpoint;
 use dnc_proof::merkle::{self, Tree};
 use dnc_proof::note::{PublicKey, Role, SigningKey};
-use dnc_proof::witness::{self, Refusal};
+use dnc_proof::witness::{self, WitnessRejection};
 
 use crate::config::Setting;
-use crate::folder::Folder;
+use crate::data_dir::DataDirLock;
 use crate::{listen, secret_key};
 
-/// The file with the newest checkpoint that it has signed.
-const CHECKPOINT: &str = "checkpoint";
-/// No request is larger.
-const MAX_REQUEST: usize = 64 << 10;
+/// Stores the newest checkpoint that this witness has signed.
+const CHECKPOINT_FILE: &str = "checkpoint";
+const MAX_REQUEST_BYTES: usize = 64 << 10;
 
 #[derive(clap::Args)]
 pub struct Witness {
     /// The log's public key, or a file that contains it.
-    #[arg(long, value_name = "KEY", value_parser = |text: &str| public_key(text, Role::Log))]
+    #[arg(long, value_name = "KEY", value_parser = |text: &str| parse_public_key(text, Role::Log))]
     #[arg(visible_alias = "public-key")]
     log: PublicKey,
     /// The witness's name, such as auditor.example/dnc.
@@ -44,23 +44,23 @@ pub struct Witness {
     listen: String,
 }
 
-struct Signing {
+struct Cosigner {
     log: PublicKey,
     key: SigningKey,
-    folder: PathBuf,
-    /// Held from the look at a request until its checkpoint is on the disk.
-    signed: Mutex<Tree>,
+    data_dir: PathBuf,
+    /// The lock is held from verifying a request until its checkpoint is on disk.
+    last_signed: Mutex<Tree>,
 }
 
 // === impl Witness ===
 
 impl Witness {
     pub async fn run(self) -> Result<()> {
-        let _folder = Folder::hold(&self.data_dir)?;
-        let secret = std::fs::read_to_string(secret_key::file(&self.data_dir, "witness.key")?)
+        let _dir_lock = DataDirLock::acquire(&self.data_dir)?;
+        let secret = std::fs::read_to_string(secret_key::ensure_file(&self.data_dir, "witness.key")?)
             .context("failed to read the witness's key")?;
         let key = SigningKey::new(&self.name, Role::Witness, &merkle::sha256(secret.trim().as_bytes()))?;
-        let signed = Mutex::new(signed(&self.data_dir.join(CHECKPOINT), &self.log)?);
+        let last_signed = Mutex::new(load_last_signed(&self.data_dir.join(CHECKPOINT_FILE), &self.log)?);
         let bound = listen::bind(Setting("listen"), &self.listen)?;
         let stop = shutdown::on_signals()?;
         output::line(format_args!(
@@ -68,55 +68,57 @@ impl Witness {
             key.public(),
             bound.address
         ))?;
-        let signing = Arc::new(Signing { log: self.log, key, folder: self.data_dir, signed });
-        let add = async move |request: String| {
-            let answer = tokio::task::spawn_blocking(move || signing.add(&request)).await;
-            answer.unwrap_or_else(|why| Err(why.into())).unwrap_or_else(|why| {
-                output::note(format_args!("error: {why:#}"));
+        let cosigner = Arc::new(Cosigner { log: self.log, key, data_dir: self.data_dir, last_signed });
+        let handler = async move |request: String| {
+            let result = tokio::task::spawn_blocking(move || cosigner.add_checkpoint(&request)).await;
+            result.unwrap_or_else(|error| Err(error.into())).unwrap_or_else(|error| {
+                output::note(format_args!("error: {error:#}"));
                 StatusCode::INTERNAL_SERVER_ERROR.into_response()
             })
         };
-        let paths =
-            Router::new().route(&format!("/{}", witness::PATH), post(add)).layer(DefaultBodyLimit::max(MAX_REQUEST));
-        let served = axum::serve(tokio::net::TcpListener::from_std(bound.listener)?, paths).into_future();
-        stop.run_until_cancelled(served).await.unwrap_or(Ok(())).context("failed to serve HTTP")
+        let routes = Router::new()
+            .route(&format!("/{}", witness::PATH), post(handler))
+            .layer(DefaultBodyLimit::max(MAX_REQUEST_BYTES));
+        let server = axum::serve(tokio::net::TcpListener::from_std(bound.listener)?, routes).into_future();
+        stop.run_until_cancelled(server).await.unwrap_or(Ok(())).context("failed to serve HTTP")
     }
 }
 
-/// The tree that was signed last.
-fn signed(file: &Path, log: &PublicKey) -> Result<Tree> {
+/// Returns the tree of the last signed checkpoint, or an empty tree if there is none.
+fn load_last_signed(file: &Path, log: &PublicKey) -> Result<Tree> {
     let tree = match std::fs::read_to_string(file) {
-        Err(why) if why.kind() == ErrorKind::NotFound => Ok(Tree::default()),
-        Err(why) => Err(anyhow!(why)),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Tree::default()),
+        Err(error) => Err(anyhow!(error)),
         Ok(note) => Checkpoint::open(&note, log).map(|checkpoint| checkpoint.tree()).map_err(Into::into),
     };
     tree.with_context(|| format!("failed to read {}", file.display()))
 }
 
-// === impl Signing ===
+// === impl Cosigner ===
 
-impl Signing {
-    fn add(&self, request: &str) -> Result<Response> {
-        let mut signed = self.signed.lock().map_err(|_| anyhow!("an earlier request panicked; restart the witness"))?;
-        let mut checkpoint = match witness::judge(request, &self.log, &signed) {
+impl Cosigner {
+    fn add_checkpoint(&self, request: &str) -> Result<Response> {
+        let mut last_signed =
+            self.last_signed.lock().map_err(|_| anyhow!("an earlier request panicked; restart the witness"))?;
+        let mut checkpoint = match witness::verify_request(request, &self.log, &last_signed) {
             Ok(checkpoint) => checkpoint,
-            Err(Refusal::OtherSize(size)) => {
+            Err(WitnessRejection::SizeMismatch(size)) => {
                 return Ok((StatusCode::CONFLICT, [(header::CONTENT_TYPE, "text/x.tlog.size")], format!("{size}\n"))
                     .into_response());
             }
-            Err(why) => {
-                if why == Refusal::Inconsistent {
-                    output::note(format_args!("rejected a checkpoint: {why}"));
+            Err(error) => {
+                if error == WitnessRejection::Inconsistent {
+                    output::note(format_args!("rejected a checkpoint: {error}"));
                 }
-                return Ok((StatusCode::from_u16(why.status())?, format!("{why}\n")).into_response());
+                return Ok((StatusCode::from_u16(error.status())?, format!("{error}\n")).into_response());
             }
         };
-        let line = checkpoint.cosign(&self.key, jiff::Timestamp::now().as_second().try_into()?);
-        let mut file = Whole::with_mode(self.folder.join(CHECKPOINT), 0o666)?;
+        let signature = checkpoint.cosign(&self.key, jiff::Timestamp::now().as_second().try_into()?);
+        let mut file = AtomicOutput::with_mode(self.data_dir.join(CHECKPOINT_FILE), 0o666)?;
         file.write(checkpoint.to_string().as_bytes())?;
         file.finish()?;
-        *signed = checkpoint.tree();
-        std::fs::File::open(&self.folder)?.sync_all()?;
-        Ok(line.into_response())
+        *last_signed = checkpoint.tree();
+        std::fs::File::open(&self.data_dir)?.sync_all()?;
+        Ok(signature.into_response())
     }
 }

@@ -1,10 +1,10 @@
-//! The binary as an operator meets it: what it refuses, how it says so, and what its example files are worth.
+//! End-to-end tests of the `dnc` binary: startup errors and their messages, help, and the example configuration files.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
-/// `dnc` without any `DNC_` variable of the test's own environment.
+/// Builds a `dnc` command that inherits no `DNC_` environment variables from the test.
 fn command(arguments: &[&str], variables: &[(&str, &str)]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_dnc"));
     for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("DNC_")) {
@@ -18,136 +18,138 @@ fn dnc(arguments: &[&str], variables: &[(&str, &str)]) -> Output {
     command(arguments, variables).output().expect("the binary starts")
 }
 
-/// The first line of a server's log that has these words; the server is ended then.
-fn logged(arguments: &[&str], variables: &[(&str, &str)], words: &str) -> String {
+/// Starts a server, waits for the first log line that contains `needle`, and kills the server.
+fn wait_for_log(arguments: &[&str], variables: &[(&str, &str)], needle: &str) -> String {
     let mut server = command(arguments, variables).stderr(Stdio::piped()).spawn().expect("the binary starts");
-    let log = BufReader::new(server.stderr.take().expect("it is read here"));
-    let mut said = String::new();
-    let found = log.lines().map_while(Result::ok).find(|line| {
-        said.push_str(line);
-        line.contains(words)
+    let log = BufReader::new(server.stderr.take().expect("stderr is piped"));
+    let mut stderr = String::new();
+    let matched = log.lines().map_while(Result::ok).find(|line| {
+        stderr.push_str(line);
+        line.contains(needle)
     });
-    server.kill().and_then(|()| server.wait()).expect("ended");
-    found.unwrap_or_else(|| panic!("it ended without {words:?}: {said}"))
+    server.kill().and_then(|()| server.wait()).expect("the server should exit");
+    matched.unwrap_or_else(|| panic!("the server exited without logging {needle:?}: {stderr}"))
 }
 
-fn refused(arguments: &[&str], variables: &[(&str, &str)]) -> String {
+fn run_failing(arguments: &[&str], variables: &[(&str, &str)]) -> String {
     let output = dnc(arguments, variables);
     assert_eq!(output.status.code(), Some(2), "{output:?}");
-    String::from_utf8(output.stderr).expect("it speaks UTF-8")
+    String::from_utf8(output.stderr).expect("stderr should be UTF-8")
 }
 
 fn example(name: &str) -> String {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy").join(name);
-    std::fs::read_to_string(path).expect("the example is there")
+    std::fs::read_to_string(path).expect("the example file should exist")
 }
 
-/// An example file with everything that is commented out switched on.
-fn switched_on(name: &str) -> String {
-    let plain = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_');
+/// Returns an example file with all commented-out settings enabled.
+fn uncommented_example(name: &str) -> String {
+    let is_identifier =
+        |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_');
     let is_setting = |line: &str| {
         let key = line.split_once(" = ").map(|(key, _)| key);
         let table = line.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
-        key.or(table).is_some_and(plain)
+        key.or(table).is_some_and(is_identifier)
     };
     let lines = example(name);
     let lines = lines.lines().map(|line| line.strip_prefix("# ").filter(|rest| is_setting(rest)).unwrap_or(line));
     lines.collect::<Vec<_>>().join("\n")
 }
 
-/// `make chaos-mutants` builds another binary, with the feature.
+/// `make chaos-mutants` builds a separate binary with the `planted-bugs` feature.
 #[cfg(not(feature = "planted-bugs"))]
 #[test]
-fn the_binary_holds_no_planted_bug_and_takes_no_notice_of_the_variable_that_chooses_one() {
+fn default_build_has_no_planted_bugs() {
     let binary = std::fs::read(env!("CARGO_BIN_EXE_dnc")).unwrap();
     let named = |name: &str| memchr::memmem::find(&binary, name.as_bytes()).is_some();
-    assert!(named("DNC_CONFIG"), "names are found in it");
-    assert!(!named(dnc_planted::VARIABLE));
+    assert!(named("DNC_CONFIG"), "the search should find a known variable name");
+    assert!(!named(dnc_planted::ENV_VAR));
     let plain = dnc(&["--version"], &[]);
-    assert_eq!(dnc(&["--version"], &[(dnc_planted::VARIABLE, "no-such-bug")]), plain);
+    assert_eq!(dnc(&["--version"], &[(dnc_planted::ENV_VAR, "no-such-bug")]), plain);
 }
 
 #[test]
-fn a_missing_setting_is_named_with_all_the_ways_to_give_it() {
-    let said = refused(&["meta"], &[]);
-    assert!(said.contains("--voters, DNC_VOTERS or `voters` in the configuration file"), "{said}");
-    // None of these is this machine.
-    let said = refused(&["meta", "--voters", "1=no.such.machine.:1/no.such.machine.:2"], &[]);
-    assert!(said.contains("--id, DNC_ID or `id`"), "{said}");
-    let said = refused(&["node"], &[]);
-    assert!(said.contains("--meta, DNC_META or `meta`"), "{said}");
-    let said = refused(&["router"], &[]);
-    assert!(said.contains("--meta, DNC_META or `meta`"), "{said}");
+fn missing_setting_error_names_flag_env_var_and_key() {
+    let stderr = run_failing(&["meta"], &[]);
+    assert!(stderr.contains("--voters, DNC_VOTERS or `voters` in the configuration file"), "{stderr}");
+    // No voter's host name matches this machine, so the ID cannot be inferred.
+    let stderr = run_failing(&["meta", "--voters", "1=no.such.machine.:1/no.such.machine.:2"], &[]);
+    assert!(stderr.contains("--id, DNC_ID or `id`"), "{stderr}");
+    let stderr = run_failing(&["node"], &[]);
+    assert!(stderr.contains("--meta, DNC_META or `meta`"), "{stderr}");
+    let stderr = run_failing(&["router"], &[]);
+    assert!(stderr.contains("--meta, DNC_META or `meta`"), "{stderr}");
 }
 
 #[test]
-fn an_unknown_key_in_the_file_is_refused_by_name() {
-    let folder = tempfile::tempdir().unwrap();
+fn unknown_config_key_is_rejected_by_name() {
+    let dir = tempfile::tempdir().unwrap();
     for role in ["meta", "node", "router"] {
-        let path = folder.path().join(role);
+        let path = dir.path().join(role);
         std::fs::write(&path, "deadline = 5\n").unwrap();
-        let said = refused(&[role, "--config", path.to_str().unwrap()], &[]);
-        assert!(said.contains("unknown key `deadline`") && said.contains(path.to_str().unwrap()), "{said}");
+        let stderr = run_failing(&[role, "--config", path.to_str().unwrap()], &[]);
+        assert!(stderr.contains("unknown key `deadline`") && stderr.contains(path.to_str().unwrap()), "{stderr}");
     }
-    let path = folder.path().join("nested");
+    let path = dir.path().join("nested");
     std::fs::write(&path, "[raft]\nheartbeat = 5\n").unwrap();
-    let said = refused(&["node"], &[("DNC_CONFIG", path.to_str().unwrap())]);
-    assert!(said.contains("unknown key `raft.heartbeat`"), "{said}");
+    let stderr = run_failing(&["node"], &[("DNC_CONFIG", path.to_str().unwrap())]);
+    assert!(stderr.contains("unknown key `raft.heartbeat`"), "{stderr}");
 }
 
 #[test]
-fn every_setting_of_the_example_files_exists_and_every_setting_is_in_them() {
-    let folder = tempfile::tempdir().unwrap();
+fn example_files_list_exactly_the_valid_settings() {
+    let dir = tempfile::tempdir().unwrap();
     for (role, file) in [("meta", "meta.toml"), ("node", "node.toml"), ("router", "router.toml")] {
-        let path = folder.path().join(file);
-        let text = switched_on(file);
-        // A setting that does not exist, after all others were read, makes the binary name all that there are.
+        let path = dir.path().join(file);
+        let text = uncommented_example(file);
+        // An unknown key makes the binary list all valid keys.
         std::fs::write(&path, format!("no_such_setting = 1\n{text}")).unwrap();
-        let said = refused(&[role, "--config", path.to_str().unwrap()], &[]);
-        assert!(said.contains("unknown key `no_such_setting`"), "{said}");
-        let (_, keys) = said.trim().split_once("valid keys: ").unwrap();
+        let stderr = run_failing(&[role, "--config", path.to_str().unwrap()], &[]);
+        assert!(stderr.contains("unknown key `no_such_setting`"), "{stderr}");
+        let (_, keys) = stderr.trim().split_once("valid keys: ").unwrap();
         for key in keys.split(", ") {
-            let there = text.lines().any(|line| line.starts_with(&format!("{key} =")) || line == format!("[{key}]"));
-            assert!(there, "{file} says nothing of {key}");
+            let is_present =
+                text.lines().any(|line| line.starts_with(&format!("{key} =")) || line == format!("[{key}]"));
+            assert!(is_present, "{file} does not mention {key}");
         }
-        // All of them are right: what is refused next is the address.
+        // Break the listen address: reaching that error proves that all settings were accepted.
         let text = text.replace("127.0.0.1:", "127.0.0.1;");
         std::fs::write(&path, text).unwrap();
-        let data = folder.path().join("data");
+        let data = dir.path().join("data");
         let mut arguments = vec![role, "--config", path.to_str().unwrap()];
         if role != "router" {
             arguments.extend(["--data-dir", data.to_str().unwrap()]);
         }
-        let said = refused(&arguments, &[]);
-        assert!(said.contains("cannot listen on `127.0.0.1;"), "{said}");
+        let stderr = run_failing(&arguments, &[]);
+        assert!(stderr.contains("cannot listen on `127.0.0.1;"), "{stderr}");
     }
 }
 
 #[test]
-fn a_taken_port_is_named_with_the_setting_that_changes_it() {
-    let held = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let taken = held.local_addr().unwrap().to_string();
-    let folder = tempfile::tempdir().unwrap();
-    let data = folder.path().to_str().unwrap();
-    let said = refused(&["dev", "--data-dir", data, "--grpc-listen", &taken], &[]);
-    assert!(said.contains(&taken) && said.contains("in use by another process"), "{said}");
-    assert!(said.contains("--grpc-listen, DNC_GRPC_LISTEN"), "{said}");
+fn port_conflict_error_names_address_and_setting() {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let dir = tempfile::tempdir().unwrap();
+    let data = dir.path().to_str().unwrap();
+    let stderr = run_failing(&["dev", "--data-dir", data, "--grpc-listen", &address], &[]);
+    assert!(stderr.contains(&address) && stderr.contains("in use by another process"), "{stderr}");
+    assert!(stderr.contains("--grpc-listen, DNC_GRPC_LISTEN"), "{stderr}");
 }
 
 #[test]
-fn a_data_folder_that_cannot_be_written_is_named() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("file");
+fn unwritable_data_dir_error_names_the_path() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("file");
     std::fs::write(&file, "").unwrap();
-    let said = refused(&["dev", "--data-dir", file.to_str().unwrap()], &[]);
-    assert!(said.contains("data directory") && said.contains(file.to_str().unwrap()), "{said}");
+    let stderr = run_failing(&["dev", "--data-dir", file.to_str().unwrap()], &[]);
+    assert!(stderr.contains("data directory") && stderr.contains(file.to_str().unwrap()), "{stderr}");
 }
 
 #[test]
-fn a_data_folder_of_somebody_else_is_refused_in_those_words_and_left_as_it_is() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().to_str().unwrap();
-    let mark = |format| {
+fn foreign_or_newer_data_dir_is_rejected_untouched() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().to_str().unwrap();
+    let owner_file = |format| {
         let cluster = "00000000000000000000000000000007";
         format!(r#"{{"format":{format},"release":"0.9.0","role":"node","id":6,"cluster":"{cluster}"}}"#)
     };
@@ -160,11 +162,11 @@ fn a_data_folder_of_somebody_else_is_refused_in_those_words_and_left_as_it_is() 
         (9, &node, "was written by dnc 0.9.0 in a format that this release"),
         (9, &voter, "was written by dnc 0.9.0 in a format that this release"),
     ];
-    for (format, arguments, why) in cases {
-        std::fs::write(folder.path().join("dnc.owner"), mark(format)).unwrap();
-        let said = refused(arguments, &[]);
-        assert!(said.contains(path) && said.contains(why), "{said}");
-        assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 1, "something was written there");
+    for (format, arguments, expected) in cases {
+        std::fs::write(dir.path().join("dnc.owner"), owner_file(format)).unwrap();
+        let stderr = run_failing(arguments, &[]);
+        assert!(stderr.contains(path) && stderr.contains(expected), "{stderr}");
+        assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1, "the data directory was modified");
     }
 }
 
@@ -173,99 +175,106 @@ const JOINED: &str =
     r#"{"format":1,"release":"0.2.0","role":"node","id":6,"cluster":"00000000000000000000000000000007"}"#;
 
 #[test]
-fn a_server_that_others_reach_starts_with_tls_or_when_it_is_told_that_this_is_meant() {
-    let folder = tempfile::tempdir().unwrap();
-    let data = folder.path().join("data");
+fn exposed_server_requires_tls_or_insecure_flag() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = dir.path().join("data");
     let data = data.to_str().unwrap();
-    let (open, inside) = ("0.0.0.0:0", "127.0.0.1:0");
+    let (wildcard, loopback) = ("0.0.0.0:0", "127.0.0.1:0");
     let node = [
         ["node", "--meta", "127.0.0.1:1", "--data-dir", data, "--advertise", "127.0.0.1:1"],
-        ["--listen", open, "--raft-listen", inside, "--http-listen", inside, "--log-format=text"],
+        ["--listen", wildcard, "--raft-listen", loopback, "--http-listen", loopback, "--log-format=text"],
     ]
     .concat();
     let router =
-        ["router", "--meta", "127.0.0.1:1", "--grpc-listen", inside, "--http-listen", open, "--spool-dir", data];
-    let dev = ["dev", "--data-dir", data, "--grpc-listen", inside, "--http-listen", open];
-    for (arguments, port, lacks) in [
+        ["router", "--meta", "127.0.0.1:1", "--grpc-listen", loopback, "--http-listen", wildcard, "--spool-dir", data];
+    let dev = ["dev", "--data-dir", data, "--grpc-listen", loopback, "--http-listen", wildcard];
+    for (arguments, port, missing) in [
         (&node[..], "(listen)", "it has no TLS. "),
         (&router, "(http_listen)", "it has no TLS and no authentication. "),
         (&dev, "(http_listen)", "it has no TLS and no authentication. "),
     ] {
-        let said = refused(arguments, &[]);
-        for part in ["0.0.0.0:", port, lacks, "docs/security.md", "--insecure, DNC_INSECURE=true"] {
-            assert!(said.contains(part), "{part:?} is not in {said}");
+        let stderr = run_failing(arguments, &[]);
+        for part in ["0.0.0.0:", port, missing, "docs/security.md", "--insecure, DNC_INSECURE=true"] {
+            assert!(stderr.contains(part), "{part:?} is not in {stderr}");
         }
     }
-    assert!(refused(&router, &[("DNC_AUTHENTICATION", "required")]).contains("it has no TLS. "));
+    assert!(run_failing(&router, &[("DNC_AUTHENTICATION", "required")]).contains("it has no TLS. "));
 
-    let meant = logged(&node, &[("DNC_INSECURE", "true")], "anyone who can reach 0.0.0.0:");
-    assert!(meant.contains("WARN") && meant.contains("`insecure` is set"), "{meant}");
-    assert!(logged(&[&router[..], &["--insecure"]].concat(), &[], "anyone who can reach").contains("WARN"));
+    let warning = wait_for_log(&node, &[("DNC_INSECURE", "true")], "anyone who can reach 0.0.0.0:");
+    assert!(warning.contains("WARN") && warning.contains("`insecure` is set"), "{warning}");
+    assert!(wait_for_log(&[&router[..], &["--insecure"]].concat(), &[], "anyone who can reach").contains("WARN"));
 
-    // It belongs to a cluster that ran like this before.
+    // Simulate a node whose cluster already ran without TLS.
     std::fs::write(Path::new(data).join("dnc.owner"), JOINED).unwrap();
-    let goes_on = logged(&node, &[], "anyone who can reach 0.0.0.0:");
-    assert!(goes_on.contains("WARN") && goes_on.contains("already ran this way"), "{goes_on}");
+    let upgrade_warning = wait_for_log(&node, &[], "anyone who can reach 0.0.0.0:");
+    assert!(upgrade_warning.contains("WARN") && upgrade_warning.contains("already ran this way"), "{upgrade_warning}");
 }
 
 #[test]
-fn a_node_that_began_on_loopback_is_not_opened_by_another_address_alone() {
-    let folder = tempfile::tempdir().unwrap();
+fn moving_node_off_loopback_requires_insecure_flag() {
+    let dir = tempfile::tempdir().unwrap();
     let node = |listen| {
         let ports =
             ["--listen", listen, "--raft-listen=127.0.0.1:0", "--http-listen=127.0.0.1:0", "--advertise=127.0.0.1:1"];
-        [["node", "--meta", "127.0.0.1:1", "--data-dir", folder.path().to_str().unwrap()], ports].concat()
+        [["node", "--meta", "127.0.0.1:1", "--data-dir", dir.path().to_str().unwrap()], ports].concat()
     };
-    logged(&node("127.0.0.1:0"), &[], "starting node");
-    std::fs::write(folder.path().join("dnc.owner"), JOINED).unwrap();
-    assert!(refused(&node("0.0.0.0:0"), &[]).contains("--insecure"));
+    wait_for_log(&node("127.0.0.1:0"), &[], "starting node");
+    std::fs::write(dir.path().join("dnc.owner"), JOINED).unwrap();
+    assert!(run_failing(&node("0.0.0.0:0"), &[]).contains("--insecure"));
     assert!(
-        logged(&node("0.0.0.0:0"), &[("DNC_INSECURE", "true")], "anyone who can reach").contains("`insecure` is set")
+        wait_for_log(&node("0.0.0.0:0"), &[("DNC_INSECURE", "true")], "anyone who can reach")
+            .contains("`insecure` is set")
     );
 }
 
 #[test]
-fn a_router_of_a_cluster_that_runs_in_the_clear_goes_on_in_it_and_a_protected_node_does_not() {
-    let folder = tempfile::tempdir().unwrap();
-    let free = || std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
-    let (service, raft) = (free(), free());
+fn plaintext_cluster_allows_exposed_router_but_not_protected_node() {
+    let dir = tempfile::tempdir().unwrap();
+    let free_address = || std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let (service, raft) = (free_address(), free_address());
     let voters = format!("1={service}/{raft}");
     let voter = ["meta", "--insecure", "--id=1", "--voters", &voters, "--listen", &service, "--raft-listen", &raft];
-    let others = ["--http-listen=127.0.0.1:0", "--data-dir", folder.path().to_str().unwrap()];
-    let mut voter = command(&[&voter[..], &others].concat(), &[]).stderr(Stdio::piped()).spawn().unwrap();
+    let extra_args = ["--http-listen=127.0.0.1:0", "--data-dir", dir.path().to_str().unwrap()];
+    let mut voter = command(&[&voter[..], &extra_args].concat(), &[]).stderr(Stdio::piped()).spawn().unwrap();
     let mut log = BufReader::new(voter.stderr.take().unwrap()).lines().map_while(Result::ok);
     assert!(log.any(|line| line.contains("joined the meta group")));
     let router = ["router", "--meta", &service, "--grpc-listen=0.0.0.0:0", "--http-listen=127.0.0.1:0"];
-    let goes_on = logged(&router, &[], "anyone who can reach 0.0.0.0:");
+    let upgrade_warning = wait_for_log(&router, &[], "anyone who can reach 0.0.0.0:");
     let protected = tempfile::tempdir().unwrap();
     std::fs::write(protected.path().join("dnc.protected"), "").unwrap();
     let node =
         ["node", "--meta", &service, "--data-dir", protected.path().to_str().unwrap(), "--advertise=127.0.0.1:1"];
     let ports = ["--listen=0.0.0.0:0", "--raft-listen=127.0.0.1:0", "--http-listen=127.0.0.1:0"];
-    let stays_closed = logged(&[&node[..], &ports].concat(), &[], "anyone who can reach 0.0.0.0:");
+    let node_error = wait_for_log(&[&node[..], &ports].concat(), &[], "anyone who can reach 0.0.0.0:");
     voter.kill().and_then(|()| voter.wait()).unwrap();
-    assert!(stays_closed.starts_with("error: "), "{stays_closed}");
-    assert!(goes_on.contains("WARN") && goes_on.contains("its cluster already ran this way"), "{goes_on}");
+    assert!(node_error.starts_with("error: "), "{node_error}");
+    assert!(
+        upgrade_warning.contains("WARN") && upgrade_warning.contains("its cluster already ran this way"),
+        "{upgrade_warning}"
+    );
 }
 
 #[test]
-fn without_a_router_a_command_fails_with_the_address_that_was_tried_and_what_to_do() {
-    let nobody = format!("http://{}", std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap());
+fn unreachable_router_error_has_address_and_hint() {
+    let unreachable = format!("http://{}", std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap());
     for command in [["check", "2015550100"], ["registry", "list"]] {
-        let said = refused(&command, &[("DNC_ROUTER", &nobody)]);
-        assert!(said.starts_with(&format!("error: no router at {nobody}: ")) && said.contains("dnc dev"), "{said}");
+        let stderr = run_failing(&command, &[("DNC_ROUTER", &unreachable)]);
+        assert!(
+            stderr.starts_with(&format!("error: no router at {unreachable}: ")) && stderr.contains("dnc dev"),
+            "{stderr}"
+        );
     }
 }
 
 #[test]
-fn shells_and_man_are_told_of_all_commands() {
+fn completions_and_man_pages_cover_subcommands() {
     for shell in ["bash", "zsh", "fish"] {
         let script = String::from_utf8(dnc(&["completions", shell], &[]).stdout).unwrap();
         assert!(script.contains("bulk-add") && script.contains("key-file"), "{shell}");
     }
-    let folder = tempfile::tempdir().unwrap();
-    assert!(dnc(&["man", "--to", folder.path().to_str().unwrap()], &[]).status.success());
-    let page = std::fs::read_to_string(folder.path().join("dnc-suppress-add.1")).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    assert!(dnc(&["man", "--to", dir.path().to_str().unwrap()], &[]).status.success());
+    let page = std::fs::read_to_string(dir.path().join("dnc-suppress-add.1")).unwrap();
     assert!(page.contains("dnc suppress add 201"), "{page}");
 }
 
@@ -278,32 +287,32 @@ fn help_lists_connection_flags_after_the_commands_own() {
 }
 
 #[test]
-fn help_keeps_to_the_width_of_a_terminal() {
+fn help_wraps_to_terminal_width() {
     let help = String::from_utf8(dnc(&["import", "--help"], &[("COLUMNS", "70")]).stdout).unwrap();
     assert!(help.contains("Examples:") && help.lines().all(|line| line.chars().count() <= 70), "{help}");
 }
 
-/// Answers one request with this, and says where.
-fn answering(answer: &'static str) -> String {
+/// Starts a server that sends `response` to one request, and returns its address.
+fn serve_once(response: &'static str) -> String {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("bound").to_string();
     std::thread::spawn(move || {
-        let (mut caller, _) = listener.accept().expect("a caller");
-        let mut asked = [0; 1_024];
-        assert!(caller.read(&mut asked).expect("a request") > 0);
-        caller.write_all(answer.as_bytes()).expect("it waits");
+        let (mut stream, _) = listener.accept().expect("a client should connect");
+        let mut request = [0; 1_024];
+        assert!(stream.read(&mut request).expect("a request") > 0);
+        stream.write_all(response.as_bytes()).expect("the client should await the response");
     });
     address
 }
 
 #[test]
-fn health_tells_ready_from_not_ready_from_nobody_by_its_exit_code() {
-    let nobody = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+fn health_exit_code_distinguishes_ready_not_ready_and_unreachable() {
+    let unreachable = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
     let cases = [
-        (answering("HTTP/1.1 200 OK\r\ncontent-length: 6\r\nconnection: close\r\n\r\nready\n"), 0),
-        (answering("HTTP/1.1 503 Service Unavailable\r\nconnection: close\r\n\r\n"), 1),
-        (answering("SSH-2.0-something\r\n"), 2),
-        (nobody, 2),
+        (serve_once("HTTP/1.1 200 OK\r\ncontent-length: 6\r\nconnection: close\r\n\r\nready\n"), 0),
+        (serve_once("HTTP/1.1 503 Service Unavailable\r\nconnection: close\r\n\r\n"), 1),
+        (serve_once("SSH-2.0-something\r\n"), 2),
+        (unreachable, 2),
     ];
     for (address, code) in cases {
         let output = dnc(&["health", &address], &[]);
@@ -312,10 +321,10 @@ fn health_tells_ready_from_not_ready_from_nobody_by_its_exit_code() {
 }
 
 #[test]
-fn generated_lists_are_the_same_each_time() {
-    let folder = tempfile::tempdir().unwrap();
+fn generated_lists_are_deterministic() {
+    let dir = tempfile::tempdir().unwrap();
     let lists = |name: &str| -> Vec<(String, Vec<u8>)> {
-        let out = folder.path().join(name);
+        let out = dir.path().join(name);
         let arguments = [
             "bench",
             "generate",
@@ -348,10 +357,10 @@ fn generated_lists_are_the_same_each_time() {
 }
 
 #[test]
-fn only_an_unoptimized_binary_says_so_in_its_version_and_its_benchmark() {
+fn version_and_bench_warn_only_in_unoptimized_builds() {
     for arguments in [&["version"][..], &["bench", "--numbers", "1000", "--router", "not a URL"]] {
-        let output = Command::new(env!("CARGO_BIN_EXE_dnc")).args(arguments).output().expect("it runs");
-        let text = String::from_utf8([output.stdout, output.stderr].concat()).expect("text");
+        let output = Command::new(env!("CARGO_BIN_EXE_dnc")).args(arguments).output().expect("the binary starts");
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).expect("output should be UTF-8");
         assert_eq!(text.contains("unoptimized"), cfg!(debug_assertions), "{text}");
     }
 }

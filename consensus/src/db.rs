@@ -1,14 +1,14 @@
-//! RocksDB as this crate uses it: four column families, and keys that begin with the group.
+//! The RocksDB wrapper and its 4 column families. The keys of a Raft group start with the group ID.
 //!
 //! | family | key | value |
 //! | --- | --- | --- |
-//! | raft_log | group, index | an entry |
+//! | raft_log | group, index | a log entry |
 //! | raft_state | group, one letter | vote, committed, purged, applied, membership, floor, generation |
-//! | data | group, epoch, the machine's key | the machine's value |
-//! | local | the caller's key | the caller's value, of this process only |
+//! | data | group, epoch, the state machine's key | the state machine's value |
+//! | local | the caller's key | the caller's value, which is not replicated |
 //!
-//! Numbers in keys are big endian, so that RocksDB's order is theirs. What the first two hold is in `records`; a release that
-//! changes what the others of before can read counts up the folder's `format`.
+//! Integers in keys are big-endian, so RocksDB sorts them numerically. `records` defines the values of the first two
+//! families. A release that writes data that earlier releases cannot read must increment the version in `format`.
 
 use std::path::Path;
 use std::sync::{Arc, Weak};
@@ -19,12 +19,12 @@ use rocksdb::{
     DBRawIterator, DBRecoveryMode, ErrorKind, LogLevel, Options, ReadOptions, WriteBatch,
 };
 
-use crate::codec::{self, Stored};
+use crate::codec::{self, StoredValue};
 use crate::config::StoreOptions;
-use crate::damage::Damage;
+use crate::corruption::CorruptionTracker;
 use crate::error::StoreError;
 use crate::format;
-use crate::reclaim::Reclaim;
+use crate::reclaim::ReclaimQueue;
 use crate::types::GroupId;
 use crate::wal_recovery;
 
@@ -37,7 +37,8 @@ pub(crate) enum Family {
     Local,
 }
 
-/// A small record of a group, in `raft_state`.
+/// A per-group metadata record in `raft_state`. `Floor` is the last log position of a discarded replica, and
+/// `Generation` counts the group's recoveries from quorum loss.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Record {
     Vote,
@@ -52,18 +53,18 @@ pub(crate) enum Record {
 /// The open database.
 pub(crate) struct Db {
     raw: DB,
-    damage: Damage,
-    failed: Mutex<Option<String>>,
-    reclaim: Reclaim,
-    /// Dropped last: whoever sees it gone can open the folder again.
-    open: Arc<()>,
+    corruption: CorruptionTracker,
+    failure: Mutex<Option<String>>,
+    reclaim_queue: ReclaimQueue,
+    /// Dropped last, so once it is gone, the directory can be reopened.
+    open_token: Arc<()>,
 }
 
-/// So many new tables of state are compacted together. Numbers come in no order, so each compaction writes the whole level below again,
-/// however little is new.
-const NEW_TABLES_MERGED: i32 = 10;
-/// So many new tables that are not compacted slow all writes down.
-pub(crate) const NEW_TABLES_SLOW: i32 = 40;
+/// The number of level-0 files that triggers a compaction of the `data` family. Keys arrive in random order, so every
+/// compaction rewrites the whole next level, however little data is new.
+const L0_COMPACTION_TRIGGER: i32 = 10;
+/// The number of level-0 files at which RocksDB slows down all writes.
+pub(crate) const L0_SLOWDOWN_TRIGGER: i32 = 40;
 
 // === impl Family ===
 
@@ -83,7 +84,7 @@ impl Family {
 // === impl Record ===
 
 impl Record {
-    fn letter(self) -> u8 {
+    fn key_suffix(self) -> u8 {
         match self {
             Self::Vote => b'v',
             Self::Committed => b'c',
@@ -95,7 +96,7 @@ impl Record {
         }
     }
 
-    fn what(self) -> &'static str {
+    fn description(self) -> &'static str {
         match self {
             Self::Vote => "the vote of a group",
             Self::Committed => "the committed position of a group",
@@ -110,12 +111,12 @@ impl Record {
     pub(crate) fn key(self, group: GroupId) -> [u8; 9] {
         let mut key = [0; 9];
         key[..8].copy_from_slice(&group.0.to_be_bytes());
-        key[8] = self.letter();
+        key[8] = self.key_suffix();
         key
     }
 
-    pub(crate) fn decode<T: Stored>(self, bytes: &[u8]) -> Result<T, StoreError> {
-        codec::decode(bytes).map_err(|source| StoreError::Decode { what: self.what(), source })
+    pub(crate) fn decode<T: StoredValue>(self, bytes: &[u8]) -> Result<T, StoreError> {
+        codec::decode(bytes).map_err(|source| StoreError::Decode { what: self.description(), source })
     }
 }
 
@@ -131,26 +132,26 @@ impl Db {
         options: &StoreOptions,
         tune: impl FnOnce(&mut Options),
     ) -> Result<Self, StoreError> {
-        format::look(path)?;
+        format::check_supported(path)?;
         wal_recovery::prepare(path)?;
-        let failed = |source| StoreError::Open { path: path.to_owned(), source };
-        let mut db_options = db_options(options).map_err(failed)?;
-        // In few parts, each with room for the largest filter of a table that an earlier release wrote. (An LRU cache has parts of
-        // one MiB, and reads a larger block again for each look-up.)
-        let cache = Cache::new_hyper_clock_cache(options.block_cache(), 0);
+        let open_error = |source| StoreError::Open { path: path.to_owned(), source };
+        let mut db_options = db_options(options).map_err(open_error)?;
+        // This cache has few shards, each big enough for the largest filter block that an earlier release wrote. An LRU
+        // cache has 1 MiB shards, and would reread a larger block on every lookup.
+        let cache = Cache::new_hyper_clock_cache(options.block_cache_bytes(), 0);
         let families = Family::ALL
             .map(|family| ColumnFamilyDescriptor::new(family.name(), family_options(options, &cache, family)));
         db_options.set_max_total_wal_size(options.wal_mib_max << 20);
         tune(&mut db_options);
-        let raw = DB::open_cf_descriptors(&db_options, path, families).map_err(failed)?;
+        let raw = DB::open_cf_descriptors(&db_options, path, families).map_err(open_error)?;
         let db = Self {
             raw,
-            damage: Damage::default(),
-            failed: Mutex::default(),
-            reclaim: Reclaim::default(),
-            open: Arc::default(),
+            corruption: CorruptionTracker::default(),
+            failure: Mutex::default(),
+            reclaim_queue: ReclaimQueue::default(),
+            open_token: Arc::default(),
         };
-        format::settle(&db, path)?;
+        format::upgrade(&db, path)?;
         Ok(db)
     }
 
@@ -158,24 +159,23 @@ impl Db {
         &self.raw
     }
 
-    /// Gone once the database is closed.
-    pub(crate) fn open_until(&self) -> Weak<()> {
-        Arc::downgrade(&self.open)
+    /// Returns a weak reference that expires once the database is closed.
+    pub(crate) fn open_token(&self) -> Weak<()> {
+        Arc::downgrade(&self.open_token)
     }
 
-    /// What was found to be damaged, by whoever met with it.
-    pub(crate) fn damage(&self) -> &Damage {
-        &self.damage
+    pub(crate) fn corruption(&self) -> &CorruptionTracker {
+        &self.corruption
     }
 
-    /// A read has failed.
-    pub(crate) fn read_failed(&self, source: rocksdb::Error) -> StoreError {
-        self.damage.noted(StoreError::Read(source))
+    /// Wraps a read error, and records it if it indicates corruption.
+    pub(crate) fn read_error(&self, source: rocksdb::Error) -> StoreError {
+        self.corruption.observe(StoreError::Read(source))
     }
 
-    /// Two records contradict each other.
-    pub(crate) fn contradicts(&self, what: String) -> StoreError {
-        self.damage.noted(StoreError::Damaged(what))
+    /// Records inconsistent stored data as corruption, and returns the error.
+    pub(crate) fn corruption_error(&self, message: String) -> StoreError {
+        self.corruption.observe(StoreError::Corrupt(message))
     }
 
     pub(crate) fn family(&self, family: Family) -> &ColumnFamily {
@@ -183,52 +183,53 @@ impl Db {
     }
 
     pub(crate) fn get(&self, family: Family, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        self.raw.get_cf(self.family(family), key).map_err(|source| self.read_failed(source))
+        self.raw.get_cf(self.family(family), key).map_err(|source| self.read_error(source))
     }
 
-    /// Which of these keys are there, in their order.
-    pub(crate) fn have(&self, family: Family, keys: &[Vec<u8>]) -> Result<Vec<bool>, StoreError> {
-        let found = self.raw.batched_multi_get_cf(self.family(family), keys, false);
-        found.into_iter().map(|one| Ok(one.map_err(|source| self.read_failed(source))?.is_some())).collect()
+    /// Returns whether each key exists, in the order of `keys`.
+    pub(crate) fn contains_keys(&self, family: Family, keys: &[Vec<u8>]) -> Result<Vec<bool>, StoreError> {
+        let results = self.raw.batched_multi_get_cf(self.family(family), keys, false);
+        results.into_iter().map(|result| Ok(result.map_err(|source| self.read_error(source))?.is_some())).collect()
     }
 
-    /// Writes at once, readable at once, not yet on disk.
+    /// Writes a batch. It is readable immediately, but not yet synced.
     pub(crate) fn write(&self, batch: WriteBatch) -> Result<(), StoreError> {
         self.raw.write(batch).map_err(|source| {
             if source.kind() == ErrorKind::IOError {
-                self.disk_failed(&source);
+                self.record_disk_failure(&source);
             }
-            self.damage.noted(StoreError::Write(source))
+            self.corruption.observe(StoreError::Write(source))
         })
     }
 
-    /// A write or a sync has failed. Gives the first cause: what fails after it says no more than that something did.
-    pub(crate) fn disk_failed(&self, why: &rocksdb::Error) -> String {
-        self.failed.lock().get_or_insert_with(|| why.to_string()).clone()
+    /// Records a failed write or sync. Returns the first failure's message, because later errors only report that an
+    /// earlier one occurred.
+    pub(crate) fn record_disk_failure(&self, error: &rocksdb::Error) -> String {
+        self.failure.lock().get_or_insert_with(|| error.to_string()).clone()
     }
 
-    /// Why a write or a sync failed, if one ever has: the file that it went to takes no other until the store is opened anew.
+    /// The first write or sync error, if any. The affected file accepts no more writes until the store is reopened.
     pub(crate) fn failure(&self) -> Option<String> {
-        self.failed.lock().clone()
+        self.failure.lock().clone()
     }
 
-    pub(crate) fn record<T: Stored>(&self, group: GroupId, record: Record) -> Result<Option<T>, StoreError> {
+    pub(crate) fn record<T: StoredValue>(&self, group: GroupId, record: Record) -> Result<Option<T>, StoreError> {
         let bytes = self.get(Family::State, &record.key(group))?;
         bytes.map(|bytes| record.decode(&bytes)).transpose()
     }
 
-    pub(crate) fn put_record<T: Stored>(&self, batch: &mut WriteBatch, group: GroupId, record: Record, value: &T) {
+    pub(crate) fn put_record<T: StoredValue>(&self, batch: &mut WriteBatch, group: GroupId, record: Record, value: &T) {
         batch.put_cf(self.family(Family::State), record.key(group), codec::encode(value));
     }
 
-    /// Walks the keys of one family in `[from, to)`.
+    /// Returns an iterator over the keys of one family in `[from, to)`.
     pub(crate) fn range(&self, family: Family, from: &[u8], to: &[u8]) -> DBRawIterator<'_> {
         self.raw.raw_iterator_cf_opt(self.family(family), range_options(from, to))
     }
 
-    /// What was deleted and still takes room on disk.
-    pub(crate) fn reclaim(&self) -> &Reclaim {
-        &self.reclaim
+    /// The deleted ranges that still use disk space.
+    pub(crate) fn reclaim_queue(&self) -> &ReclaimQueue {
+        &self.reclaim_queue
     }
 
     /// Deletes the keys of one family in `[from, to)`.
@@ -239,7 +240,7 @@ impl Db {
     }
 }
 
-/// For a walk through the keys in `[from, to)`.
+/// Read options that restrict an iterator to `[from, to)`.
 pub(crate) fn range_options(from: &[u8], to: &[u8]) -> ReadOptions {
     let mut options = ReadOptions::default();
     options.set_iterate_lower_bound(from);
@@ -247,11 +248,11 @@ pub(crate) fn range_options(from: &[u8], to: &[u8]) -> ReadOptions {
     options
 }
 
-/// The first key after all keys that begin with `prefix`, which begins with a group's id.
-pub(crate) fn after_prefix(prefix: &[u8]) -> Vec<u8> {
+/// Returns the exclusive upper bound of the keys with `prefix`, which must start with a group ID.
+pub(crate) fn prefix_end(prefix: &[u8]) -> Vec<u8> {
     let mut end = prefix.to_vec();
     loop {
-        let last = end.pop().expect("a host starts no group with the id u64::MAX, so one byte is below 255");
+        let last = end.pop().expect("group IDs are below u64::MAX, so some byte is below 255");
         if last < u8::MAX {
             end.push(last + 1);
             return end;
@@ -260,16 +261,20 @@ pub(crate) fn after_prefix(prefix: &[u8]) -> Vec<u8> {
 }
 
 fn db_options(options: &StoreOptions) -> Result<Options, rocksdb::Error> {
-    // A write-ahead log that follows a shorter predecessor than it was written after has a hole in
-    // it. It can only come from a power cut between two files, and reading past it would apply
-    // later writes without earlier ones; RocksDB then refuses to open. What a killed process left to the kernel counts as written
-    // after a restart, so recovery puts it into synced files. (Neither has a setter of its own.)
+    // `track_and_verify_wals`: if a WAL file is shorter than it was when the next one was created, the WAL has a hole.
+    // Only a power failure between two files causes this. Reading past the hole would apply later writes without
+    // earlier ones, so RocksDB fails to open instead.
+    //
+    // `avoid_flush_during_recovery`: data that a killed process left in the page cache counts as written after a
+    // restart, so recovery must flush it to synced files.
+    //
+    // Neither option has a setter.
     let mut db =
         Options::default().get_options_from_string("track_and_verify_wals=true;avoid_flush_during_recovery=false")?;
     db.create_if_missing(true);
     db.create_missing_column_families(true);
-    // A torn end is what a power cut leaves of writes that nobody was promised. Anything else that
-    // is damaged is refused, where the default (point in time) would quietly forget what follows.
+    // Tolerate a torn tail, which a power failure leaves from unacknowledged writes, but reject any other corruption.
+    // The default mode (point in time) would silently drop everything after it.
     db.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
     db.set_max_background_jobs(options.background_jobs);
     db.set_max_open_files(options.open_files_max);
@@ -286,7 +291,7 @@ fn family_options(options: &StoreOptions, cache: &Cache, family: Family) -> Opti
     table.set_cache_index_and_filter_blocks(true);
     table.set_pin_l0_filter_and_index_blocks_in_cache(true);
     table.set_format_version(6);
-    // An index and a filter in parts: a look-up reads one small part of each, however many keys the table has.
+    // With a partitioned index and filter, a lookup reads one small partition of each, regardless of the table's size.
     table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
     table.set_pin_top_level_index_and_filter(true);
     if family != Family::Log {
@@ -296,17 +301,17 @@ fn family_options(options: &StoreOptions, cache: &Cache, family: Family) -> Opti
     }
     let mut result = Options::default();
     result.set_block_based_table_factory(&table);
-    // What is new is written again soon. (Behind it the levels are counted from the first that has files.)
-    let (new, old) = (DBCompressionType::None, DBCompressionType::Lz4);
-    result.set_compression_per_level(&[new, old, old, old, old, old, old]);
+    // Level 0 is rewritten soon, so it is not compressed. The other entries apply from the first level that has files.
+    let (level0, deeper) = (DBCompressionType::None, DBCompressionType::Lz4);
+    result.set_compression_per_level(&[level0, deeper, deeper, deeper, deeper, deeper, deeper]);
     result.set_write_buffer_size(options.write_buffer_mib << 20);
     result.set_max_write_buffer_number(4);
     if family == Family::Data {
-        result.set_level_zero_file_num_compaction_trigger(NEW_TABLES_MERGED);
+        result.set_level_zero_file_num_compaction_trigger(L0_COMPACTION_TRIGGER);
     }
-    // A stalled write would hold up heartbeats, so writes are slowed late.
-    result.set_level_zero_slowdown_writes_trigger(NEW_TABLES_SLOW);
-    result.set_level_zero_stop_writes_trigger(2 * NEW_TABLES_SLOW);
+    // A write stall would delay heartbeats, so the thresholds are high.
+    result.set_level_zero_slowdown_writes_trigger(L0_SLOWDOWN_TRIGGER);
+    result.set_level_zero_stop_writes_trigger(2 * L0_SLOWDOWN_TRIGGER);
     result
 }
 
@@ -317,38 +322,38 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_end_of_a_prefix_is_after_all_its_keys() {
-        assert_eq!(after_prefix(&[1, 2]), vec![1, 3]);
-        assert_eq!(after_prefix(&[1, 255]), vec![2]);
-        assert_eq!(after_prefix(&[1, 255, 255]), vec![2]);
+    fn prefix_end_sorts_after_all_keys_with_the_prefix() {
+        assert_eq!(prefix_end(&[1, 2]), vec![1, 3]);
+        assert_eq!(prefix_end(&[1, 255]), vec![2]);
+        assert_eq!(prefix_end(&[1, 255, 255]), vec![2]);
     }
 
     #[test]
-    fn the_first_failure_of_the_disk_is_the_one_that_is_told() {
-        let folder = tempfile::tempdir().expect("folder");
-        let db = Db::open(folder.path(), &StoreOptions::default()).expect("open");
+    fn first_disk_failure_is_reported() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let db = Db::open(dir.path(), &StoreOptions::default()).expect("open");
         assert_eq!(db.failure(), None);
-        let errors =
-            ["a", "b"].map(|name| DB::open_for_read_only(&Options::default(), folder.path().join(name), false));
-        let [first, second] = errors.map(|opened| opened.expect_err("nothing is there"));
-        assert_eq!(db.disk_failed(&first), first.to_string());
-        assert_eq!(db.disk_failed(&second), first.to_string());
+        let errors = ["a", "b"].map(|name| DB::open_for_read_only(&Options::default(), dir.path().join(name), false));
+        let [first, second] = errors.map(|opened| opened.expect_err("the database should not exist"));
+        assert_eq!(db.record_disk_failure(&first), first.to_string());
+        assert_eq!(db.record_disk_failure(&second), first.to_string());
         assert_eq!(db.failure(), Some(first.to_string()));
     }
 
-    /// Bytes that are read into the cache for a look-up of a key that is not there, among so many that are.
-    fn read_for_a_look_up(keys: u64) -> u64 {
-        const LOOK_UPS: u64 = 500;
-        let folder = tempfile::tempdir().expect("folder");
-        // The cache holds next to nothing of the tables.
+    /// Returns the average bytes loaded into the block cache per lookup of a missing key, in a database with `keys`
+    /// keys.
+    fn bytes_read_per_lookup(keys: u64) -> u64 {
+        const LOOKUPS: u64 = 500;
+        let dir = tempfile::tempdir().expect("temp dir");
+        // Too small to cache much of the tables.
         let options = StoreOptions { block_cache_mib: 1, ..StoreOptions::default() };
-        let mut counted = None;
+        let mut stats = None;
         let tune = |options: &mut Options| {
             options.enable_statistics();
-            counted = Some(options.clone());
+            stats = Some(options.clone());
         };
-        let db = Db::open_tuned(folder.path(), &options, tune).expect("open");
-        let counted = counted.expect("opening tunes");
+        let db = Db::open_tuned(dir.path(), &options, tune).expect("open");
+        let stats = stats.expect("open_tuned calls the closure");
         let key = |number: u64| xxhash_rust::xxh3::xxh3_128(&number.to_be_bytes()).to_be_bytes();
         for from in (0..keys).step_by(1_000) {
             let mut batch = WriteBatch::default();
@@ -359,37 +364,37 @@ mod tests {
         }
         db.raw().flush_cf(db.family(Family::Data)).expect("flush");
         db.raw().compact_range_cf(db.family(Family::Data), None::<&[u8]>, None::<&[u8]>);
-        let read = || counted.get_ticker_count(Ticker::BlockCacheBytesWrite);
-        let before = read();
-        for number in keys..keys + LOOK_UPS {
+        let bytes_read = || stats.get_ticker_count(Ticker::BlockCacheBytesWrite);
+        let before = bytes_read();
+        for number in keys..keys + LOOKUPS {
             assert_eq!(db.get(Family::Data, &key(number)).expect("get"), None);
         }
-        (read() - before) / LOOK_UPS
+        (bytes_read() - before) / LOOKUPS
     }
 
     #[test]
-    fn a_look_up_reads_little_however_many_keys_there_are() {
-        // A filter for so many in one piece would be larger than the cache, and read for each look-up.
-        let bytes = read_for_a_look_up(1_000_000);
-        assert!(bytes < 8 << 10, "{bytes} bytes for each look-up");
+    fn lookup_in_a_large_table_reads_few_bytes() {
+        // An unpartitioned filter for this many keys would not fit in the cache, so every lookup would reread it.
+        let bytes = bytes_read_per_lookup(1_000_000);
+        assert!(bytes < 8 << 10, "{bytes} bytes per lookup");
     }
 
-    /// What a power cut would leave: the files as they are while the database is open.
-    fn copy_of(db: &Db, cut: impl Fn(&[u64]) -> Option<u64>) -> tempfile::TempDir {
-        let copy = tempfile::tempdir().expect("folder");
+    /// Simulates a crash by copying the files of an open database. `pick_torn_wal` may choose a WAL file to truncate.
+    fn crash_copy(db: &Db, pick_torn_wal: impl Fn(&[u64]) -> Option<u64>) -> tempfile::TempDir {
+        let copy = tempfile::tempdir().expect("temp dir");
         let mut logs = Vec::new();
-        for file in std::fs::read_dir(db.raw().path()).expect("read folder") {
+        for file in std::fs::read_dir(db.raw().path()).expect("read dir") {
             let file = file.expect("file");
             std::fs::copy(file.path(), copy.path().join(file.file_name())).expect("copy");
             let name = file.file_name().into_string().expect("name");
             logs.extend(name.strip_suffix(".log").and_then(|number| number.parse::<u64>().ok()));
         }
         logs.sort_unstable();
-        if let Some(log) = cut(&logs) {
+        if let Some(log) = pick_torn_wal(&logs) {
             let path = copy.path().join(format!("{log:06}.log"));
             let file = std::fs::OpenOptions::new().write(true).open(path).expect("log file");
             let length = file.metadata().expect("length").len();
-            file.set_len(length - 3).expect("cut");
+            file.set_len(length - 3).expect("truncate");
         }
         copy
     }
@@ -401,74 +406,74 @@ mod tests {
     }
 
     #[test]
-    fn what_was_written_survives_the_end_of_the_process_without_a_sync() {
-        let folder = tempfile::tempdir().expect("folder");
-        let db = Db::open(folder.path(), &StoreOptions::default()).expect("open");
+    fn unsynced_write_survives_a_process_crash() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let db = Db::open(dir.path(), &StoreOptions::default()).expect("open");
         put(&db, Family::Data, b"a");
-        let copy = copy_of(&db, |_| None);
+        let copy = crash_copy(&db, |_| None);
         let db = Db::open(copy.path(), &StoreOptions::default()).expect("open the copy");
         assert!(db.get(Family::Data, b"a").expect("get").is_some());
     }
 
     #[test]
-    fn a_torn_end_of_the_write_ahead_log_is_dropped() {
-        let folder = tempfile::tempdir().expect("folder");
-        let db = Db::open(folder.path(), &StoreOptions::default()).expect("open");
+    fn torn_wal_tail_is_dropped() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let db = Db::open(dir.path(), &StoreOptions::default()).expect("open");
         put(&db, Family::Data, b"a");
         put(&db, Family::Data, b"b");
-        let copy = copy_of(&db, |logs| logs.last().copied());
+        let copy = crash_copy(&db, |logs| logs.last().copied());
         let db = Db::open(copy.path(), &StoreOptions::default()).expect("open the copy");
         assert!(db.get(Family::Data, b"a").expect("get").is_some());
         assert!(db.get(Family::Data, b"b").expect("get").is_none());
     }
 
     #[test]
-    fn a_hole_in_the_write_ahead_log_is_refused() {
-        let folder = tempfile::tempdir().expect("folder");
-        let db = Db::open(folder.path(), &StoreOptions::default()).expect("open");
+    fn hole_in_the_wal_fails_open() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let db = Db::open(dir.path(), &StoreOptions::default()).expect("open");
         put(&db, Family::Data, b"a");
         put(&db, Family::Log, b"b");
-        // Begins another file of the log; the first is still needed for the other family.
+        // The flush starts a second WAL file. The other family still needs the first.
         db.raw().flush_cf(db.family(Family::Log)).expect("flush");
         put(&db, Family::Data, b"c");
         put(&db, Family::Data, b"d");
-        let whole = copy_of(&db, |_| None);
-        Db::open(whole.path(), &StoreOptions::default()).expect("two files in order");
-        let torn = copy_of(&db, |logs| logs.last().copied());
+        let intact = crash_copy(&db, |_| None);
+        Db::open(intact.path(), &StoreOptions::default()).expect("two files in order");
+        let torn = crash_copy(&db, |logs| logs.last().copied());
         Db::open(torn.path(), &StoreOptions::default()).expect("the newest file torn");
-        let copy = copy_of(&db, |logs| {
+        let copy = crash_copy(&db, |logs| {
             assert_eq!(logs.len(), 2, "the test needs two files");
             logs.first().copied()
         });
-        let refused = Db::open(copy.path(), &StoreOptions::default()).err();
-        assert!(matches!(refused, Some(StoreError::Open { .. })));
+        let error = Db::open(copy.path(), &StoreOptions::default()).err();
+        assert!(matches!(error, Some(StoreError::Open { .. })));
     }
 
     #[test]
-    fn damage_in_the_middle_of_the_write_ahead_log_is_refused() {
+    fn corruption_inside_the_wal_fails_open() {
         use std::os::unix::fs::FileExt;
-        let folder = tempfile::tempdir().expect("folder");
-        let db = Db::open(folder.path(), &StoreOptions::default()).expect("open");
+        let dir = tempfile::tempdir().expect("temp dir");
+        let db = Db::open(dir.path(), &StoreOptions::default()).expect("open");
         for key in 0..50_u8 {
             put(&db, Family::Data, &[key]);
         }
-        let copy = copy_of(&db, |_| None);
-        for file in std::fs::read_dir(copy.path()).expect("read folder") {
+        let copy = crash_copy(&db, |_| None);
+        for file in std::fs::read_dir(copy.path()).expect("read dir") {
             let path = file.expect("file").path();
             if path.extension().is_some_and(|extension| extension == "log") {
                 let file = std::fs::OpenOptions::new().write(true).open(path).expect("log file");
-                file.write_all_at(&[0xaa; 8], 1_000).expect("damage");
+                file.write_all_at(&[0xaa; 8], 1_000).expect("corrupt the file");
             }
         }
-        let refused = Db::open(copy.path(), &StoreOptions::default()).err();
-        assert!(matches!(refused, Some(StoreError::Open { .. })));
+        let error = Db::open(copy.path(), &StoreOptions::default()).err();
+        assert!(matches!(error, Some(StoreError::Open { .. })));
     }
 
     #[test]
-    fn a_store_that_is_open_elsewhere_is_refused_with_its_path() {
-        let folder = tempfile::tempdir().expect("folder");
-        let _open = Db::open(folder.path(), &StoreOptions::default()).expect("open");
-        let refused = Db::open(folder.path(), &StoreOptions::default()).err().expect("refused");
-        assert!(refused.to_string().contains(&folder.path().display().to_string()));
+    fn locked_store_error_includes_the_path() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let _open = Db::open(dir.path(), &StoreOptions::default()).expect("open");
+        let error = Db::open(dir.path(), &StoreOptions::default()).err().expect("should be rejected");
+        assert!(error.to_string().contains(&dir.path().display().to_string()));
     }
 }

@@ -1,49 +1,49 @@
-//! Giving a replica up: its log and its state are deleted, its vote is not.
+//! Discards a replica: deletes its log and state, but keeps its vote.
 //!
-//! A replica that voted, was removed, and is made anew in the same process would be another voter under the same id:
-//! it could vote twice in a term, or for a candidate whose log is older than the one that it had. So what it promised
-//! stays: its vote, and as a floor the end of the log that it had. Below its floor a replica gives no vote.
+//! A replica that is removed and later re-created in the same process has the same node ID. If it forgot everything, it
+//! could vote twice in one term, or vote for a candidate whose log is older than the one that it had. So the store
+//! keeps its vote, and its last log position as the *floor*. A replica does not vote until its log reaches the floor.
 
 use rocksdb::WriteBatch;
 
-use crate::db::{Family, Record, after_prefix};
+use crate::db::{Family, Record, prefix_end};
 use crate::error::StoreError;
 use crate::log;
 use crate::raft_types::{LogId, position};
-use crate::replica::Applied;
+use crate::replica::AppliedState;
 use crate::store::Store;
 use crate::types::{GroupId, LogPosition};
 
 impl Store {
-    /// Deletes the log and the state of a group of which nothing runs here (see `Host::discard_group`), and returns when
-    /// that is on disk. Blocks.
+    /// Deletes a group's log and state, and blocks until the deletion is durable. The group must be fully stopped (see
+    /// `Host::discard_group`).
     ///
-    /// What another thread still reads of the state is gone for it too.
+    /// The state also disappears for threads that are still reading it.
     pub(crate) fn discard(&self, group: GroupId) -> Result<(), StoreError> {
         let db = self.db();
         let purged: Option<LogId> = db.record(group, Record::Purged)?;
-        let applied: Applied = db.record(group, Record::Applied)?.unwrap_or_default();
+        let applied: AppliedState = db.record(group, Record::Applied)?.unwrap_or_default();
         let last = log::last(db, group)?.map(|entry| position(&entry.log_id));
         let floor = self.floor(group)?.max(last).max(applied.at).max(purged.as_ref().map(position));
         let mut batch = WriteBatch::default();
-        batch.delete_range_cf(db.family(Family::Log), log::key(group, 0), log::end(group));
+        batch.delete_range_cf(db.family(Family::Log), log::key(group, 0), log::end_key(group));
         let prefix = group.0.to_be_bytes();
-        batch.delete_range_cf(db.family(Family::Data), prefix.to_vec(), after_prefix(&prefix));
+        batch.delete_range_cf(db.family(Family::Data), prefix.to_vec(), prefix_end(&prefix));
         for record in [Record::Committed, Record::Purged, Record::Membership] {
             batch.delete_cf(db.family(Family::State), record.key(group));
         }
-        // An epoch of its own, so that whoever holds the old state never sees the new one.
-        let emptied = Applied { epoch: self.epochs().next(), at: None };
+        // Use a new epoch (key prefix), so that readers of the old keyspace never see the new state.
+        let emptied = AppliedState { epoch: self.epochs().allocate(), at: None };
         db.put_record(&mut batch, group, Record::Applied, &emptied);
         db.put_record(&mut batch, group, Record::Floor, &floor);
         self.write_synced(batch)?;
         for family in [Family::Log, Family::Data] {
-            db.reclaim().later(db, family, &prefix, &after_prefix(&prefix));
+            db.reclaim_queue().enqueue(db, family, &prefix, &prefix_end(&prefix));
         }
         Ok(())
     }
 
-    /// Where the log of this replica's earlier lives ended.
+    /// The highest log position that the replica had before it was discarded, if it ever was.
     pub(crate) fn floor(&self, group: GroupId) -> Result<Option<LogPosition>, StoreError> {
         Ok(self.db().record::<Option<LogPosition>>(group, Record::Floor)?.flatten())
     }
@@ -60,7 +60,7 @@ mod tests {
     use crate::error::HostError;
     use crate::raft_types::{Command, Entry, Vote, log_id};
     use crate::replica::Replica;
-    use crate::testing::{Recorder, contents, replica, store};
+    use crate::testing::{RecordingMachine, contents, replica, store};
 
     fn command(index: u64) -> Entry {
         let at = LogPosition { term: 3, index };
@@ -68,59 +68,59 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn a_discarded_replica_is_empty_and_votes_only_with_the_log_that_it_had() {
-        let folder = tempfile::tempdir().expect("folder");
-        let store = store(&folder);
+    async fn discarded_replica_is_empty_and_must_catch_up_to_vote() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let store = store(&dir);
         let vote = Vote::new(3, 1);
         {
-            let (replica, mut log, _) = replica(&store, 7, Arc::new(Recorder::default()));
-            assert!(replica.reaches_floor());
+            let (replica, mut log, _) = replica(&store, 7, Arc::new(RecordingMachine::default()));
+            assert!(replica.has_reached_floor());
             log.save_vote(&vote).await.expect("vote");
             log.blocking_append((0..5).map(command).collect::<Vec<_>>()).await.expect("append");
         }
         store.discard(GroupId(7)).expect("discarded");
         store.discard(GroupId(7)).expect("discarded again");
-        let (replica, mut log, _) = replica(&store, 7, Arc::new(Recorder::default()));
+        let (replica, mut log, _) = replica(&store, 7, Arc::new(RecordingMachine::default()));
         assert_eq!(log.get_log_state().await.expect("state").last_log_id, None);
         assert_eq!(log.read_vote().await.expect("vote"), Some(vote));
         assert!(contents(&replica.state()).is_empty());
-        for (upto, reaches) in [(4, false), (5, true)] {
+        for (upto, expected) in [(4, false), (5, true)] {
             let from = log.get_log_state().await.expect("state").last_log_id.map_or(0, |last| last.index + 1);
             log.blocking_append((from..upto).map(command).collect::<Vec<_>>()).await.expect("append");
-            assert_eq!(replica.reaches_floor(), reaches);
+            assert_eq!(replica.has_reached_floor(), expected);
         }
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn what_was_discarded_stays_so_after_a_restart_and_the_neighbours_stay() {
-        let folder = tempfile::tempdir().expect("folder");
+    async fn discard_survives_restart_and_spares_other_groups() {
+        let dir = tempfile::tempdir().expect("temp dir");
         {
-            let store = store(&folder);
+            let store = store(&dir);
             for group in [6, 7, 8] {
-                let (_, mut log, _) = replica(&store, group, Arc::new(Recorder::default()));
+                let (_, mut log, _) = replica(&store, group, Arc::new(RecordingMachine::default()));
                 log.blocking_append([command(0)]).await.expect("append");
             }
             store.discard(GroupId(7)).expect("discarded");
         }
-        let store = store(&folder);
+        let store = store(&dir);
         for (group, entries) in [(6, 1), (7, 0), (8, 1)] {
-            let (replica, mut log, _) = replica(&store, group, Arc::new(Recorder::default()));
+            let (replica, mut log, _) = replica(&store, group, Arc::new(RecordingMachine::default()));
             assert_eq!(log.try_get_log_entries(0..9).await.expect("read").len(), entries);
-            assert_eq!(replica.reaches_floor(), group != 7);
+            assert_eq!(replica.has_reached_floor(), group != 7);
         }
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn a_log_that_is_cut_where_the_state_does_not_reach_is_damage() {
-        let folder = tempfile::tempdir().expect("folder");
-        let store = store(&folder);
+    async fn log_purged_beyond_applied_state_is_corruption() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let store = store(&dir);
         {
-            let (_, mut log, _) = replica(&store, 7, Arc::new(Recorder::default()));
+            let (_, mut log, _) = replica(&store, 7, Arc::new(RecordingMachine::default()));
             log.blocking_append((0..5).map(command).collect::<Vec<_>>()).await.expect("append");
             log.purge(log_id(LogPosition { term: 3, index: 2 })).await.expect("purge");
         }
-        let opened = Replica::open(store.clone(), GroupId(7), Arc::new(Recorder::default())).err();
-        assert!(matches!(&opened, Some(HostError::Store { source, .. }) if source.is_damage()), "{opened:?}");
-        assert!(store.damage().borrow().is_some());
+        let opened = Replica::open(store.clone(), GroupId(7), Arc::new(RecordingMachine::default())).err();
+        assert!(matches!(&opened, Some(HostError::Store { source, .. }) if source.is_corruption()), "{opened:?}");
+        assert!(store.corruption().borrow().is_some());
     }
 }

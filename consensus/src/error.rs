@@ -1,4 +1,4 @@
-//! What can go wrong, by who has to act on it.
+//! This crate's error types, split by which caller has to handle them.
 
 use std::path::PathBuf;
 
@@ -6,49 +6,48 @@ use crate::codec::CodecError;
 use crate::recover::RecoverError;
 use crate::types::{GroupId, LogPosition, NodeId};
 
-/// The RocksDB of this process, or what it holds.
+/// An error from the process's RocksDB or the data in it.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
-    /// It cannot be opened: locked by another process, unreadable, or damaged anywhere but at the
-    /// torn end of its write-ahead log (see [`Self::is_damage`]). A damaged store must not be
-    /// repaired in place, because it may have forgotten what it acknowledged: its node comes back
-    /// empty under a new id.
+    /// The store is locked by another process, unreadable, or corrupt other than by a torn write-ahead log tail (see
+    /// [`Self::is_corruption`]). A corrupt store must not be repaired in place, because it may have lost acknowledged
+    /// writes. Its node rejoins empty with a new ID instead.
     #[error("failed to open the store at {path}")]
     Open {
-        /// The folder of the store.
+        /// The store's directory.
         path: PathBuf,
-        /// RocksDB's reason.
+        /// The RocksDB error.
         #[source]
         source: rocksdb::Error,
     },
-    /// Its write-ahead log cannot be read.
+    /// The write-ahead log cannot be read.
     #[error("failed to read the write-ahead log of the store at {path}")]
-    Log {
-        /// The folder of the store.
+    WalRead {
+        /// The store's directory.
         path: PathBuf,
-        /// The system's reason.
+        /// The I/O error.
         #[source]
         source: std::io::Error,
     },
-    /// Written by a newer release than this one. Nothing in it was changed.
+    /// A newer release wrote the store. It was left unchanged.
     #[error(
         "the store at {path} was written by a newer release: it has format {found}, but this release supports up \
          to {newest}"
     )]
-    Newer {
-        /// The folder of the store.
+    NewerFormat {
+        /// The store's directory.
         path: PathBuf,
-        /// Its format.
+        /// The store's format version.
         found: u32,
         /// The newest format that this release reads.
         newest: u32,
     },
-    /// It has a format, but none that any release has written.
+    /// The store has a format marker that no release has written.
     #[error("the store at {path} has unknown format {found:?}")]
-    Format {
-        /// The folder of the store.
+    UnknownFormat {
+        /// The store's directory.
         path: PathBuf,
-        /// What the store says.
+        /// The stored format marker.
         found: String,
     },
     /// A read failed.
@@ -57,23 +56,23 @@ pub enum StoreError {
     /// A write failed.
     #[error("failed to write to the store")]
     Write(#[source] rocksdb::Error),
-    /// An earlier write or fsync failed. What the kernel still holds cannot be known after that, so nothing
-    /// is acknowledged until the store is opened anew.
+    /// An earlier write or fsync failed. The state of the page cache is unknown after that, so no write is acknowledged
+    /// until the store is reopened.
     #[error("the store rejects writes until it is reopened, because of an earlier disk failure: {0}")]
     SyncFailed(String),
-    /// A record cannot be read.
+    /// A record cannot be decoded.
     #[error("failed to decode {what}")]
     Decode {
-        /// Which record.
+        /// A description of the record.
         what: &'static str,
-        /// Why not.
+        /// The decoding error.
         #[source]
         source: CodecError,
     },
-    /// Two records contradict each other.
+    /// The stored data is inconsistent.
     #[error("corrupt store: {0}")]
-    Damaged(String),
-    /// The store's own thread is gone.
+    Corrupt(String),
+    /// The store's background thread is not running.
     #[error("the store is closed")]
     Closed,
     /// A thread that worked on the store panicked or was stopped.
@@ -82,17 +81,17 @@ pub enum StoreError {
 }
 
 impl StoreError {
-    /// It says that what is on disk is not what was written there. (A record that cannot be decoded was read as it was
-    /// written: by another release, perhaps.)
-    pub fn is_damage(&self) -> bool {
+    /// Whether the data on disk differs from what was written. A decoding error does not count: the record was read
+    /// intact, and another release may have written it.
+    pub fn is_corruption(&self) -> bool {
         match self {
             Self::Open { source, .. } | Self::Read(source) | Self::Write(source) => {
-                is_corruption(source) || lacks_a_file(source)
+                has_corruption_kind(source) || is_missing_file(source)
             }
-            Self::Damaged(_) => true,
-            Self::Log { .. }
-            | Self::Newer { .. }
-            | Self::Format { .. }
+            Self::Corrupt(_) => true,
+            Self::WalRead { .. }
+            | Self::NewerFormat { .. }
+            | Self::UnknownFormat { .. }
             | Self::SyncFailed(_)
             | Self::Decode { .. }
             | Self::Closed
@@ -100,52 +99,51 @@ impl StoreError {
         }
     }
 
-    /// There was no room on the disk for what had to be written.
-    pub fn lacks_room(&self) -> bool {
-        matches!(self, Self::Open { source, .. } | Self::Write(source) if source.as_ref().contains(NO_ROOM))
+    /// Whether the operation failed because the disk is full.
+    pub fn is_disk_full(&self) -> bool {
+        matches!(self, Self::Open { source, .. } | Self::Write(source) if source.as_ref().contains(ENOSPC_MESSAGE))
     }
 }
 
-/// How the system says that there is no room (ENOSPC), as RocksDB passes it on.
-pub(crate) const NO_ROOM: &str = "No space left on device";
+/// The text of `ENOSPC`, as it appears in RocksDB errors.
+pub(crate) const ENOSPC_MESSAGE: &str = "No space left on device";
 
-fn is_corruption(error: &rocksdb::Error) -> bool {
+fn has_corruption_kind(error: &rocksdb::Error) -> bool {
     error.kind() == rocksdb::ErrorKind::Corruption
 }
 
-/// RocksDB has written down that a file is there, and it is not.
-fn lacks_a_file(error: &rocksdb::Error) -> bool {
+/// Whether a file that RocksDB's metadata refers to does not exist.
+fn is_missing_file(error: &rocksdb::Error) -> bool {
     error.kind() == rocksdb::ErrorKind::IOError && error.as_ref().contains("No such file or directory")
 }
 
-/// A machine could not do what the log says. Its replica stops: going on without the command would
-/// make it differ from the others.
+/// A state machine failure. The replica stops, because skipping a command would make it diverge from the others.
 #[derive(Debug, thiserror::Error)]
 #[error(transparent)]
 pub struct MachineError(Box<dyn std::error::Error + Send + Sync>);
 
-/// Starting or stopping groups.
+/// An error starting or stopping a host or its groups.
 #[derive(Debug, thiserror::Error)]
 pub enum HostError {
-    /// The options contradict each other.
+    /// The options are invalid or inconsistent.
     #[error("invalid Raft settings: {0}")]
     Options(String),
     /// The Raft runtime's threads could not be started.
     #[error("failed to start the Raft runtime")]
     Runtime(#[source] std::io::Error),
-    /// The listener cannot be served.
+    /// Serving the Raft listener failed.
     #[error("the Raft listener failed")]
     Serve(#[source] Box<dyn std::error::Error + Send + Sync>),
-    /// The group runs already.
+    /// The group is already running.
     #[error("group {0} is already running")]
-    Running(GroupId),
-    /// The group does not run here.
+    AlreadyRunning(GroupId),
+    /// The group is not running in this process.
     #[error("group {0} is not running in this process")]
-    Unknown(GroupId),
-    /// The group is neither here nor gone yet.
+    NotRunning(GroupId),
+    /// The group is starting, stopping or being discarded.
     #[error("group {0} is starting, stopping or being discarded")]
     Busy(GroupId),
-    /// The store failed while the group was started or discarded.
+    /// The store failed while the group was being started or discarded.
     #[error("failed to start or discard group {group}")]
     Store {
         /// The group.
@@ -154,10 +152,10 @@ pub enum HostError {
         #[source]
         source: StoreError,
     },
-    /// The replica cannot go on as the generation of its group that it should be of.
+    /// The replica could not move to the new generation of a group that was recovered from quorum loss.
     #[error("failed to bring a replica to its group's generation")]
     Recover(#[source] RecoverError),
-    /// The machine failed while the group started.
+    /// The state machine failed while the group was starting.
     #[error("failed to start group {group}")]
     Machine {
         /// The group.
@@ -166,12 +164,12 @@ pub enum HostError {
         #[source]
         source: MachineError,
     },
-    /// Raft refused the stored state.
+    /// openraft rejected the stored state.
     #[error("failed to start group {group}: {reason}")]
     Raft {
         /// The group.
         group: GroupId,
-        /// The library's reason.
+        /// The error message.
         reason: String,
     },
     /// The host was shut down.
@@ -179,47 +177,47 @@ pub enum HostError {
     Stopped,
 }
 
-/// A write that was not acknowledged.
+/// The reason that a write was not acknowledged.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum WriteError {
-    /// Surely not written. Ask the leader, if one is known.
+    /// This replica is not the leader, and nothing was written. Retry on the leader, if it is known.
     #[error("not the leader (known leader: {leader:?})")]
     NotLeader {
-        /// Who leads, as far as this replica knows.
+        /// The last leader known to this replica.
         leader: Option<NodeId>,
     },
-    /// Surely not written.
+    /// The command exceeds the size limit. Nothing was written.
     #[error("the command has {size} bytes, but the limit is {limit}")]
     TooLarge {
-        /// Bytes of the command.
+        /// The command's size in bytes.
         size: usize,
-        /// Bytes allowed.
+        /// The maximum size in bytes.
         limit: usize,
     },
     /// The outcome is unknown: the command may be applied, now or later, or never.
     #[error("the outcome of the write is unknown: {0}")]
     Unknown(String),
-    /// Surely not written: the replica had stopped before.
+    /// The replica had already stopped. Nothing was written.
     #[error("the replica has stopped")]
     Stopped,
-    /// Surely not written: nothing new is to be written here for now, see [`Hold`](crate::Hold).
+    /// The process is in [`ReadOnlyMode`](crate::ReadOnlyMode). Nothing was written.
     #[error("not accepting writes: {0}")]
-    Held(String),
+    ReadOnly(String),
 }
 
-/// A linearizable read that could not be allowed.
+/// The reason that a linearizable read cannot be served.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
-    /// Only a leader can tell. Ask it, if one is known.
+    /// Only the leader can serve the read. Retry there, if it is known.
     #[error("not the leader (known leader: {leader:?})")]
     NotLeader {
-        /// Who leads, as far as this replica knows.
+        /// The last leader known to this replica.
         leader: Option<NodeId>,
     },
     /// No majority confirmed the leader.
     #[error("no quorum confirmed the leader: {0}")]
     NoMajority(String),
-    /// The limit passed.
+    /// The timeout expired.
     #[error("timed out")]
     TimedOut,
     /// The replica has stopped.
@@ -227,30 +225,30 @@ pub enum ReadError {
     Stopped,
 }
 
-/// An act of administration on a group.
+/// An error from an administrative operation on a group.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum GroupError {
-    /// Only the leader can do this. Ask it, if one is known.
+    /// Only the leader can perform the operation. Retry there, if it is known.
     #[error("not the leader (known leader: {leader:?})")]
     NotLeader {
-        /// Who leads, as far as this replica knows.
+        /// The last leader known to this replica.
         leader: Option<NodeId>,
     },
-    /// The newest membership is not the one that the caller saw.
+    /// The membership has changed since the caller read it.
     #[error("the membership has changed: expected the one at {expected:?}, but found one at {found:?}")]
     MembershipChanged {
-        /// Where the caller saw the newest membership.
+        /// The log position of the membership that the caller expected.
         expected: Option<LogPosition>,
-        /// Where it is.
+        /// The log position of the latest membership.
         found: Option<LogPosition>,
     },
-    /// Raft's rules do not allow it now.
+    /// Raft does not allow the operation in the current state.
     #[error("rejected: {0}")]
-    Refused(String),
+    Rejected(String),
     /// The outcome is unknown.
     #[error("the outcome is unknown: {0}")]
     Unknown(String),
-    /// The limit passed and it has not happened (yet).
+    /// The timeout expired. The operation may still complete.
     #[error("timed out")]
     TimedOut,
     /// The replica has stopped.
@@ -261,7 +259,7 @@ pub enum GroupError {
 // === impl MachineError ===
 
 impl MachineError {
-    /// Wraps the machine's own error.
+    /// Wraps a state machine's own error.
     pub fn new(source: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Self {
         Self(source.into())
     }

@@ -1,7 +1,7 @@
-//! What release 0.1 stored, which is read for ever. **Nothing in this module is ever changed.**
+//! The storage format of release 0.1, which must always stay readable. **Never change these definitions.**
 //!
-//! That release encoded the Raft library's structs, field after field, with bincode behind a byte 1. These types have the
-//! shape that the structs had then, whatever the library makes of them since. Nothing is written with them any more.
+//! That release encoded openraft's structs field by field with bincode, after a version byte of 1. These types preserve
+//! the layout of those structs, regardless of later changes in openraft. They are only used for reading.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,19 +12,19 @@ use serde::Deserialize;
 /// The first byte of every value.
 pub(crate) const VERSION: u8 = 1;
 
-/// The release accepted no longer value.
+/// The maximum value size that release 0.1 accepted.
 const MAX_BYTES: usize = 64 << 20;
 
 const CONFIG: Configuration<LittleEndian, Varint, Limit<MAX_BYTES>> = standard().with_limit::<MAX_BYTES>();
 
-/// A log id. It was also the value of `purged`, and as an `Option` that of `committed` and of `floor`.
+/// A log ID. It is also the `purged` record and, wrapped in an `Option`, the `committed` and `floor` records.
 #[derive(Deserialize)]
 pub(crate) struct LogId {
     pub(crate) term: u64,
     pub(crate) index: u64,
 }
 
-/// The value of `vote`.
+/// The `vote` record.
 #[derive(Deserialize)]
 pub(crate) struct Vote {
     pub(crate) term: u64,
@@ -33,26 +33,26 @@ pub(crate) struct Vote {
     pub(crate) committed: bool,
 }
 
-/// The value of `applied`.
+/// The `applied` record.
 #[derive(Deserialize)]
 pub(crate) struct Applied {
     pub(crate) epoch: u64,
     pub(crate) at: Option<LogId>,
 }
 
-/// Who belonged to a group.
+/// The members of a group.
 #[derive(Deserialize)]
 pub(crate) struct Membership {
     pub(crate) configs: Vec<BTreeSet<u64>>,
-    /// All of them, learners included.
+    /// All members, including learners.
     pub(crate) nodes: BTreeMap<u64, Node>,
 }
 
-/// What was known of a member: nothing.
+/// Per-member metadata, which was always empty.
 #[derive(Deserialize)]
 pub(crate) struct Node {}
 
-/// The value of `membership`.
+/// The `membership` record.
 #[derive(Deserialize)]
 pub(crate) struct StoredMembership {
     pub(crate) log_id: Option<LogId>,
@@ -67,7 +67,7 @@ pub(crate) struct Entry<'a> {
     pub(crate) payload: Payload<'a>,
 }
 
-/// What a log entry held.
+/// The payload of a log entry.
 #[derive(Deserialize)]
 pub(crate) enum Payload<'a> {
     Blank,
@@ -75,7 +75,8 @@ pub(crate) enum Payload<'a> {
     Membership(Membership),
 }
 
-/// Decodes a value without its first byte; how many bytes it had, too. The value of `generation` was a plain `u64`.
+/// Decodes the bytes after the version byte, and returns the value and the number of bytes consumed. The `generation`
+/// record is a plain `u64`.
 pub(crate) fn decode<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<(T, usize), DecodeError> {
     bincode::serde::borrow_decode_from_slice(body, CONFIG)
 }

@@ -1,4 +1,4 @@
-//! One replica of one group, as the rest of the process sees it.
+//! The handle to the local replica of a Raft group, and the table of a process's groups.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -16,16 +16,16 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
+use crate::backpressure;
 use crate::config::COMMAND_BYTES_MAX;
 use crate::error::{GroupError, HostError, ReadError, WriteError};
 use crate::keyspace::Keyspace;
-use crate::lease::{Claim, Lease, Moment};
-use crate::pace;
+use crate::lease::{ClockReading, LeadershipClaim, Lease};
 use crate::raft_types::{Command, Raft, Types, position};
 use crate::replica::Replica;
 use crate::types::{GroupId, LogPosition, NodeId, Role, Tail};
 
-/// A replica that runs in this process. Cheap to clone; all clones are the same replica.
+/// A handle to a replica that runs in this process. Cheap to clone; clones refer to the same replica.
 #[derive(Clone)]
 pub struct Group {
     inner: Arc<Inner>,
@@ -33,56 +33,57 @@ pub struct Group {
 
 struct Inner {
     raft: Raft,
-    /// What Raft reports. Checks look at it too often to have it handed out anew each time.
+    /// Cached, because the read path uses the metrics too often to create a receiver each time.
     metrics: WatchReceiverOf<Types, RaftMetrics<Types>>,
     replica: Arc<Replica>,
     lease: Arc<Lease>,
-    /// Before this moment an earlier life of this replica may owe a leader its lease.
+    /// Until this time, a lease that the replica granted before it restarted may still be valid.
     ready_at: Instant,
     runtime: Handle,
-    /// Ends when nothing is applied any more.
-    applier: tokio::sync::Mutex<oneshot::Receiver<()>>,
+    /// Resolves when the apply task has exited.
+    apply_done: tokio::sync::Mutex<oneshot::Receiver<()>>,
 }
 
-/// A look at a replica. What it says may have changed already.
+/// A point-in-time view of a replica, which may already be stale.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupStatus {
-    /// What this replica does.
+    /// The replica's Raft role.
     pub role: Role,
-    /// Its term.
+    /// The current term.
     pub term: u64,
-    /// Who leads, as far as it knows.
+    /// The last known leader.
     pub leader: Option<NodeId>,
-    /// The newest entry of its log.
+    /// The last entry in the log.
     pub last: Option<LogPosition>,
-    /// The newest entry that it knows to be committed.
+    /// The last entry known to be committed.
     pub committed: Option<LogPosition>,
-    /// The newest entry that is part of its state.
+    /// The last entry applied to the state machine.
     pub applied: Option<LogPosition>,
-    /// The log may be cut up to here.
+    /// The position of the latest snapshot, up to which the log may be purged.
     pub snapshot: Option<LogPosition>,
-    /// The log is cut up to here.
+    /// The last entry purged from the log.
     pub purged: Option<LogPosition>,
-    /// Bytes of the state that it has received of what it is being sent; 0 if it is sent nothing.
-    pub receiving: u64,
-    /// It takes part in elections: what earlier lives of it owe is done.
-    pub votes: bool,
-    /// On the leader: how far the log of each other replica is known to agree.
+    /// The bytes received of the incoming snapshot, or 0 if there is none.
+    pub snapshot_bytes_received: u64,
+    /// Whether the replica takes part in elections. After a restart it must first wait out any earlier lease, and after
+    /// being discarded it must first catch up.
+    pub can_vote: bool,
+    /// On the leader, the last entry known to be replicated to each replica.
     pub matched: BTreeMap<NodeId, Option<LogPosition>>,
-    /// Why it stopped, if it did. Only a restart brings it back.
+    /// The fatal error that stopped the replica, if any. Only a restart recovers from it.
     pub failure: Option<String>,
 }
 
-/// What a check needs to know of a replica's Raft. What it says may have changed already.
+/// The Raft state that the read path needs. It may already be stale.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Brief {
-    /// Who leads, as far as it knows.
+pub struct GroupSummary {
+    /// The last known leader.
     pub leader: Option<NodeId>,
-    /// The newest entry that is part of its state.
+    /// The last entry applied to the state machine.
     pub applied: Option<LogPosition>,
-    /// It leads and nobody else can: what it knows, read from now on, is all that was acknowledged before.
-    pub leased: bool,
-    /// Counts the recoveries of the group that it belongs to.
+    /// Whether the replica holds the leader lease, so a read that starts now sees every write acknowledged earlier.
+    pub has_lease: bool,
+    /// The number of times that the group has been recovered from quorum loss.
     pub generation: u64,
 }
 
@@ -107,10 +108,10 @@ impl Group {
         lease: Arc<Lease>,
         ready_at: Instant,
         runtime: Handle,
-        applier: oneshot::Receiver<()>,
+        apply_done: oneshot::Receiver<()>,
     ) -> Self {
-        let (metrics, applier) = (raft.metrics(), tokio::sync::Mutex::new(applier));
-        Self { inner: Arc::new(Inner { raft, metrics, replica, lease, ready_at, runtime, applier }) }
+        let (metrics, apply_done) = (raft.metrics(), tokio::sync::Mutex::new(apply_done));
+        Self { inner: Arc::new(Inner { raft, metrics, replica, lease, ready_at, runtime, apply_done }) }
     }
 
     pub(crate) fn raft(&self) -> &Raft {
@@ -129,22 +130,22 @@ impl Group {
         &self.inner.runtime
     }
 
-    /// No lease of an earlier life is owed any more.
+    /// Whether any lease granted before the restart has expired.
     fn is_ready(&self) -> bool {
         Instant::now() >= self.inner.ready_at || dnc_planted::is(Bug::VotesTooSoon)
     }
 
-    /// It may vote: no lease of an earlier life is owed any more, its log has what that life's had, and what it reads of
-    /// its own promises is on disk.
+    /// A replica may vote once any earlier lease has expired and its log is as recent as before any discard. No fsync
+    /// may have failed, or the vote and log that it reads back might not be durable.
     pub(crate) fn may_vote(&self) -> bool {
         let replica = &self.inner.replica;
-        self.is_ready() && replica.reaches_floor() && replica.store.wal().check().is_ok()
+        self.is_ready() && replica.has_reached_floor() && replica.store.wal().check().is_ok()
     }
 
-    /// Lets the replica campaign, unless nothing new is to be written here, or an earlier life of it may owe a lease yet.
-    pub(crate) fn set_campaigning(&self) {
-        let campaigns = self.is_ready() && self.inner.replica.store.hold().is_none();
-        self.inner.raft.runtime_config().elect(campaigns);
+    /// Enables campaigning, unless the process is read-only or a lease granted before the restart may still be valid.
+    pub(crate) fn update_campaigning(&self) {
+        let can_campaign = self.is_ready() && self.inner.replica.store.read_only().is_none();
+        self.inner.raft.runtime_config().elect(can_campaign);
     }
 
     pub(crate) fn has_applied(&self, at: Option<LogPosition>) -> bool {
@@ -152,67 +153,67 @@ impl Group {
         at <= applied
     }
 
-    /// The group.
+    /// The group's ID.
     pub fn id(&self) -> GroupId {
         self.inner.replica.group
     }
 
-    /// Counts the recoveries of the group that this replica belongs to.
+    /// The number of times that the group has been recovered from quorum loss.
     pub fn generation(&self) -> u64 {
         self.inner.replica.generation
     }
 
-    /// The state as it is now. It does not follow the group through a snapshot: ask again for each
-    /// use, or take what [`Machine::load`](crate::Machine::load) brings.
+    /// Returns the current keyspace. It becomes stale when a snapshot is installed, so call this for each use, or use
+    /// the keyspace passed to [`StateMachine::load`](crate::StateMachine::load).
     pub fn keyspace(&self) -> Keyspace {
         self.inner.replica.state()
     }
 
-    /// The end of the log, applied or not.
+    /// The last position and latest membership in the log, including unapplied entries.
     pub fn tail(&self) -> Tail {
         self.inner.replica.tail.read()
     }
 
-    /// The newest entry of the log, applied or not.
+    /// The position of the last log entry, which may not be applied yet.
     pub fn last(&self) -> Option<LogPosition> {
         self.inner.replica.tail.last()
     }
 
-    /// Who leads, as far as this replica knows.
+    /// The last leader known to this replica.
     pub fn leader(&self) -> Option<NodeId> {
         self.inner.metrics.borrow_watched().current_leader
     }
 
-    /// This replica leads, as far as it knows: another may have been elected since. A read that
-    /// must be right asks [`Self::linearize`].
+    /// Whether this replica considers itself the leader. Another may have been elected since, so use
+    /// [`Self::linearize`] for consistent reads.
     pub fn is_leader(&self) -> bool {
         self.inner.metrics.borrow_watched().state == ServerState::Leader
     }
 
-    /// How long ago a member last answered this replica, which leads; `None` if it has not since then.
-    pub fn heard(&self, member: NodeId) -> Option<Duration> {
-        let answered = self.inner.metrics.borrow_watched().heartbeat.as_ref()?.get(&member).copied().flatten()?;
-        Some(answered.into_inner().elapsed())
+    /// The time since `member` last responded to this leader, or `None` if it has not during this leadership.
+    pub fn since_last_response(&self, member: NodeId) -> Option<Duration> {
+        let responded_at = self.inner.metrics.borrow_watched().heartbeat.as_ref()?.get(&member).copied().flatten()?;
+        Some(responded_at.into_inner().elapsed())
     }
 
-    /// Who leads, how far this replica is, and whether it leads alone at this moment.
-    pub fn brief(&self, now: Moment) -> Brief {
+    /// Returns the leader, the applied position, and whether this replica holds the leader lease at `now`.
+    pub fn summary(&self, now: ClockReading) -> GroupSummary {
         let metrics = self.inner.metrics.borrow_watched();
         let applied = metrics.last_applied.as_ref().map(position);
-        let leads = metrics.state == ServerState::Leader && metrics.running_state.is_ok();
-        let claim = Claim {
+        let is_leader = metrics.state == ServerState::Leader && metrics.running_state.is_ok();
+        let claim = LeadershipClaim {
             node: metrics.id,
-            leads_in: leads.then_some(metrics.current_term),
+            leader_term: is_leader.then_some(metrics.current_term),
             applied_term: applied.map(|at| at.term),
             voters: metrics.membership_config.get_joint_config(),
         };
-        let leased = self.inner.lease.holds(&claim, now);
-        Brief { leader: metrics.current_leader, applied, leased, generation: self.generation() }
+        let has_lease = self.inner.lease.is_valid(&claim, now);
+        GroupSummary { leader: metrics.current_leader, applied, has_lease, generation: self.generation() }
     }
 
-    /// How the replica is.
+    /// Returns the replica's detailed status.
     pub fn status(&self) -> GroupStatus {
-        let votes = self.may_vote();
+        let can_vote = self.may_vote();
         let tail = self.tail();
         let metrics = self.inner.metrics.borrow_watched();
         let failure = metrics.running_state.as_ref().err().map(ToString::to_string);
@@ -234,70 +235,69 @@ impl Group {
             applied: metrics.last_applied.as_ref().map(position),
             snapshot: metrics.snapshot.as_ref().map(position),
             purged: metrics.purged.as_ref().map(position),
-            receiving: self.inner.replica.receiving.load(Ordering::Relaxed),
-            votes,
+            snapshot_bytes_received: self.inner.replica.snapshot_bytes_received.load(Ordering::Relaxed),
+            can_vote,
             matched: matched.map(|(node, at)| (*node, at.as_ref().map(position))).collect(),
             failure,
         }
     }
 
-    /// Makes the first membership of a new group. Every founding member may call it, with the same
-    /// voters, any number of times: a member that knows of the group already does nothing.
+    /// Bootstraps a new group with its initial membership. Every initial member may call this any number of times with
+    /// the same voters. It does nothing on a member that already knows the group.
     ///
-    /// Waits for the time in which a replica that has just started may not campaign.
+    /// Waits until the startup election delay has passed.
     pub async fn initialize(&self, voters: BTreeSet<NodeId>) -> Result<(), GroupError> {
         let (raft, ready_at) = (self.inner.raft.clone(), self.inner.ready_at);
         let members: BTreeMap<NodeId, EmptyNode> = voters.into_iter().map(|node| (node, EmptyNode {})).collect();
-        // On the runtime of the groups, so that it happens even if the caller goes away.
-        let done = self.inner.runtime.spawn(async move {
+        // Spawned on the Raft runtime, so that it completes even if the caller is canceled.
+        let task = self.inner.runtime.spawn(async move {
             tokio::time::sleep_until(ready_at).await;
             raft.initialize(members).await
         });
-        match done.await {
+        match task.await {
             Ok(Ok(())) => Ok(()),
-            // There is a log or a vote: this member was initialized, or another one has asked it
-            // for its vote and will send it the membership.
+            // A log or vote already exists. Either this member is initialized, or another member has requested its vote
+            // and will send it the membership.
             Ok(Err(RaftError::APIError(InitializeError::NotAllowed(_)))) => Ok(()),
-            Ok(Err(RaftError::APIError(error))) => Err(GroupError::Refused(error.to_string())),
+            Ok(Err(RaftError::APIError(error))) => Err(GroupError::Rejected(error.to_string())),
             Ok(Err(RaftError::Fatal(_))) | Err(_) => Err(GroupError::Stopped),
         }
     }
 
-    /// Writes a command to the log, and returns where, and what the machine answered, once it is on
-    /// the disks of a majority and applied here. Only the leader can.
+    /// Proposes a command on the leader. Returns its log position and the state machine's reply, once it is durable on
+    /// a majority and applied locally.
     ///
-    /// After `limit` the outcome is unknown; a caller that repeats the command must be able to tell
-    /// that it is the same.
-    pub async fn write(&self, command: Vec<u8>, limit: Duration) -> Result<(LogPosition, Vec<u8>), WriteError> {
+    /// After `timeout` the outcome is unknown, so a caller that retries must be able to detect duplicates.
+    pub async fn write(&self, command: Vec<u8>, timeout: Duration) -> Result<(LogPosition, Vec<u8>), WriteError> {
         if command.len() > COMMAND_BYTES_MAX {
             return Err(WriteError::TooLarge { size: command.len(), limit: COMMAND_BYTES_MAX });
         }
         if self.inner.metrics.borrow_watched().running_state.is_err() {
             return Err(WriteError::Stopped);
         }
-        if let Some(hold) = self.inner.replica.store.hold() {
-            return Err(WriteError::Held(hold.why.clone()));
+        if let Some(hold) = self.inner.replica.store.read_only() {
+            return Err(WriteError::ReadOnly(hold.reason.clone()));
         }
-        let deadline = Instant::now() + limit;
-        // Whoever does not lead says so at once.
-        if command.len() >= pace::BULK_BYTES && self.is_leader() {
-            pace::wait_until(self.inner.replica.store.db(), Instant::now() + limit / 4).await;
+        let deadline = Instant::now() + timeout;
+        // Only the leader applies backpressure. A follower fails immediately.
+        if command.len() >= backpressure::BULK_COMMAND_BYTES && self.is_leader() {
+            backpressure::wait_until(self.inner.replica.store.db(), Instant::now() + timeout / 4).await;
         }
-        let written = self.inner.raft.client_write(Command(command.into()));
-        match timeout_at(deadline, written).await {
+        let write = self.inner.raft.client_write(Command(command.into()));
+        match timeout_at(deadline, write).await {
             Ok(Ok(response)) => Ok((position(&response.log_id), response.data.0)),
             Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to)))) => {
                 Err(WriteError::NotLeader { leader: to.leader_id })
             }
             Ok(Err(error)) => Err(WriteError::Unknown(error.to_string())),
-            Err(_) => Err(WriteError::Unknown(format!("no quorum within {limit:?}"))),
+            Err(_) => Err(WriteError::Unknown(format!("no quorum within {timeout:?}"))),
         }
     }
 
-    /// Returns once the state includes everything that was acknowledged, by any replica, before the
-    /// call: a majority has confirmed that this replica still leads, and it has caught up. (Raft's
-    /// ReadIndex; no clock is trusted.)
-    pub async fn linearize(&self, limit: Duration) -> Result<(), ReadError> {
+    /// Waits until the local state includes every write that any replica acknowledged before this call. Uses Raft's
+    /// ReadIndex, which relies on no clock: a majority confirms this replica's leadership, and then the replica catches
+    /// up.
+    pub async fn linearize(&self, timeout: Duration) -> Result<(), ReadError> {
         let raft = &self.inner.raft;
         let ready = async {
             let linearizer = raft.get_read_linearizer(ReadPolicy::ReadIndex).await.map_err(|error| match error {
@@ -312,116 +312,116 @@ impl Group {
             linearizer.await_ready(raft).await.map_err(|_| ReadError::Stopped)?;
             Ok(())
         };
-        tokio::time::timeout(limit, ready).await.unwrap_or(Err(ReadError::TimedOut))
+        tokio::time::timeout(timeout, ready).await.unwrap_or(Err(ReadError::TimedOut))
     }
 
-    /// Hands the leadership to another voter, and returns when this replica has seen it lead. The
-    /// others vote for it at once, so a dead one costs an election.
-    pub async fn transfer_leader(&self, to: NodeId, limit: Duration) -> Result<(), GroupError> {
+    /// Transfers leadership to another voter, and returns once this replica sees it as the leader. The other voters
+    /// vote for the target immediately, so transferring to a dead node costs an election.
+    pub async fn transfer_leader(&self, to: NodeId, timeout: Duration) -> Result<(), GroupError> {
         if !self.is_leader() {
             return Err(GroupError::NotLeader { leader: self.leader() });
         }
         let inner = self.inner.clone();
-        // To its end, even if the caller goes away: without it the lease would stay barred.
-        let ordered = self.inner.runtime.spawn(async move {
-            inner.lease.hand_over();
+        // Must complete even if the caller is canceled, or the lease would stay disabled.
+        let transfer = self.inner.runtime.spawn(async move {
+            inner.lease.start_transfer();
             inner.raft.trigger().transfer_leader(to).await?;
-            // Orders are carried out one after the other: by now that one was, in this term or before.
+            // openraft handles commands in order, so the transfer was triggered in this term or an earlier one.
             let term = inner.raft.with_raft_state(|state| state.vote_ref().leader_id.term).await?;
-            inner.lease.handed_over(term);
+            inner.lease.finish_transfer(term);
             Ok(())
         });
-        ordered.await.map_err(|_| GroupError::Stopped)?.map_err(stopped)?;
-        self.wait(limit, |metrics| metrics.current_leader == Some(to)).await
+        transfer.await.map_err(|_| GroupError::Stopped)?.map_err(stopped_error)?;
+        self.wait_for(timeout, |metrics| metrics.current_leader == Some(to)).await
     }
 
-    /// Cuts the log up to what is applied now. Replicas that are further behind will be sent the
-    /// state instead.
-    pub async fn compact(&self, limit: Duration) -> Result<(), GroupError> {
-        self.cut_log(0, limit).await
+    /// Purges the log up to the applied position. Replicas that are further behind will receive a snapshot.
+    pub async fn compact(&self, timeout: Duration) -> Result<(), GroupError> {
+        self.compact_retaining(0, timeout).await
     }
 
-    /// The same, but for the newest applied entries.
-    pub(crate) async fn cut_log(&self, keep: u64, limit: Duration) -> Result<(), GroupError> {
-        let deadline = Instant::now() + limit;
-        let left = || deadline.saturating_duration_since(Instant::now());
+    /// Like [`Self::compact`], but retains the last `keep` applied entries.
+    pub(crate) async fn compact_retaining(&self, keep: u64, timeout: Duration) -> Result<(), GroupError> {
+        let deadline = Instant::now() + timeout;
+        let remaining = || deadline.saturating_duration_since(Instant::now());
         let applied = self.inner.metrics.borrow_watched().last_applied;
         let Some(applied) = applied else { return Ok(()) };
         let trigger = self.inner.raft.trigger();
-        trigger.snapshot().await.map_err(stopped)?;
-        self.wait(left(), |metrics| metrics.snapshot >= Some(applied)).await?;
+        trigger.snapshot().await.map_err(stopped_error)?;
+        self.wait_for(remaining(), |metrics| metrics.snapshot >= Some(applied)).await?;
         let Some(upto) = applied.index.checked_sub(keep) else { return Ok(()) };
-        trigger.purge_log(upto).await.map_err(stopped)?;
-        self.wait(left(), |metrics| metrics.purged.is_some_and(|purged| purged.index >= upto)).await
+        trigger.purge_log(upto).await.map_err(stopped_error)?;
+        self.wait_for(remaining(), |metrics| metrics.purged.is_some_and(|purged| purged.index >= upto)).await
     }
 
-    /// Cuts the log up to where every voter has it, if this replica leads: whoever joins is sent the state then, and not
-    /// the whole log that made it, which may be many times as long.
-    pub(crate) async fn shed_log(&self, limit: Duration) -> Result<(), GroupError> {
+    /// On the leader, purges the entries that every voter has. A new member then receives a snapshot instead of the
+    /// whole log, which may be many times larger.
+    pub(crate) async fn compact_replicated(&self, timeout: Duration) -> Result<(), GroupError> {
         let (status, voters) = (self.status(), self.tail().membership.map(|membership| membership.voters()));
         let Some(applied) = status.applied else { return Ok(()) };
-        // A voter that nobody has heard of may need all of it.
-        let has = |node: NodeId| match status.leader {
+        // A voter whose progress is unknown may need the whole log.
+        let matched_index = |node: NodeId| match status.leader {
             Some(leader) if leader == node => applied.index,
             _ => status.matched.get(&node).copied().flatten().map_or(0, |at| at.index),
         };
-        match voters.into_iter().flatten().map(has).min().unwrap_or(0).min(applied.index) {
+        match voters.into_iter().flatten().map(matched_index).min().unwrap_or(0).min(applied.index) {
             0 => Ok(()),
-            least => self.cut_log(applied.index - least, limit).await,
+            min_matched => self.compact_retaining(applied.index - min_matched, timeout).await,
         }
     }
 
-    /// Waits until what Raft reports fits.
-    pub(crate) async fn wait(
+    /// Waits until the Raft metrics satisfy `condition`.
+    pub(crate) async fn wait_for(
         &self,
-        limit: Duration,
-        fits: impl Fn(&RaftMetrics<Types>) -> bool,
+        timeout: Duration,
+        condition: impl Fn(&RaftMetrics<Types>) -> bool,
     ) -> Result<(), GroupError> {
         let mut metrics = self.inner.metrics.clone();
-        let seen = async {
+        let satisfied = async {
             loop {
                 {
-                    let now = metrics.borrow_watched();
-                    if fits(&now) {
+                    let current = metrics.borrow_watched();
+                    if condition(&current) {
                         return Ok(());
                     }
-                    if now.running_state.is_err() {
+                    if current.running_state.is_err() {
                         return Err(GroupError::Stopped);
                     }
                 }
                 metrics.changed().await.map_err(|_| GroupError::Stopped)?;
             }
         };
-        tokio::time::timeout(limit, seen).await.unwrap_or(Err(GroupError::TimedOut))
+        tokio::time::timeout(timeout, satisfied).await.unwrap_or(Err(GroupError::TimedOut))
     }
 
-    /// Stops the replica: when this returns, nothing is written or applied any more. Its data stays.
+    /// Stops the replica and keeps its data. Nothing is written or applied after this returns.
     pub(crate) async fn stop(&self) {
         if let Err(error) = self.inner.raft.shutdown().await {
             tracing::error!(group = %self.id(), %error, "replica did not stop cleanly");
         }
-        // Raft does not wait for its applying task, which may have commands before it yet.
-        let mut applier = self.inner.applier.lock().await;
-        if !applier.is_terminated() {
-            (&mut *applier).await.ok();
+        // openraft does not wait for its apply task, which may still have commands queued.
+        let mut apply_done = self.inner.apply_done.lock().await;
+        if !apply_done.is_terminated() {
+            (&mut *apply_done).await.ok();
         }
     }
 }
 
-fn stopped(_: Fatal<Types>) -> GroupError {
+fn stopped_error(_: Fatal<Types>) -> GroupError {
     GroupError::Stopped
 }
 
-/// A group's place while it starts or is worked on; free again when that has ended without a group, failed, panicked or was given up.
-struct Reserved<'a> {
+/// Reserves a group's slot during startup or maintenance. Frees the slot on drop, including after an error, panic or
+/// cancellation, unless the group has started.
+struct SlotReservation<'a> {
     groups: &'a Groups,
     id: GroupId,
-    kept: bool,
+    started: bool,
 }
 
-impl Drop for Reserved<'_> {
+impl Drop for SlotReservation<'_> {
     fn drop(&mut self) {
-        if !self.kept {
+        if !self.started {
             self.groups.slots.lock().remove(&self.id);
         }
     }
@@ -446,37 +446,37 @@ impl Groups {
         running.collect()
     }
 
-    /// Starts a group once, whoever else tries at the same time.
+    /// Runs `start`, unless the group is running or busy, so that concurrent callers start it only once.
     pub(crate) async fn start(
         &self,
         id: GroupId,
         start: impl Future<Output = Result<Group, HostError>>,
     ) -> Result<Group, HostError> {
-        let mut reserved = self.reserve(id)?;
+        let mut reservation = self.reserve(id)?;
         let group = start.await?;
         self.slots.lock().insert(id, Slot::Running(group.clone()));
-        reserved.kept = true;
+        reservation.started = true;
         Ok(group)
     }
 
-    /// Does something with what a group has left behind: nobody starts it meanwhile, and nothing of it runs.
-    pub(crate) async fn while_away<T>(
+    /// Runs `work` on the data of a stopped group, and prevents the group from starting meanwhile.
+    pub(crate) async fn while_stopped<T>(
         &self,
         id: GroupId,
         work: impl Future<Output = Result<T, HostError>>,
     ) -> Result<T, HostError> {
-        let _reserved = self.reserve(id)?;
+        let _reservation = self.reserve(id)?;
         work.await
     }
 
-    fn reserve(&self, id: GroupId) -> Result<Reserved<'_>, HostError> {
+    fn reserve(&self, id: GroupId) -> Result<SlotReservation<'_>, HostError> {
         let mut slots = self.slots.lock();
         match slots.get(&id) {
-            Some(Slot::Running(_)) => return Err(HostError::Running(id)),
+            Some(Slot::Running(_)) => return Err(HostError::AlreadyRunning(id)),
             Some(Slot::Busy) => return Err(HostError::Busy(id)),
             None => slots.insert(id, Slot::Busy),
         };
-        Ok(Reserved { groups: self, id, kept: false })
+        Ok(SlotReservation { groups: self, id, started: false })
     }
 
     /// Stops a group. Until it has stopped, it cannot be started again.
@@ -484,7 +484,7 @@ impl Groups {
         let group = match self.slots.lock().get_mut(&id) {
             Some(slot @ Slot::Running(_)) => std::mem::replace(slot, Slot::Busy),
             Some(Slot::Busy) => return Err(HostError::Busy(id)),
-            None => return Err(HostError::Unknown(id)),
+            None => return Err(HostError::NotRunning(id)),
         };
         if let Slot::Running(group) = group {
             group.stop().await;
@@ -493,7 +493,7 @@ impl Groups {
         Ok(())
     }
 
-    /// Lets go of all groups, stopped or not: nothing will run them any more.
+    /// Drops all groups, even those that have not stopped, because their runtime is shutting down.
     pub(crate) fn clear(&self) {
         self.slots.lock().clear();
     }

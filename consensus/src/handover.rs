@@ -1,4 +1,5 @@
-//! Leaving in order: a leader that is about to stop gives its leadership to another voter, so that nobody waits for an election.
+//! Graceful leadership transfer. A leader that is about to stop hands over to another voter, so that clients do not
+//! have to wait for an election.
 
 use std::time::Duration;
 
@@ -9,27 +10,27 @@ use crate::group::{Group, GroupStatus};
 use crate::host::Host;
 use crate::types::{NodeId, Role};
 
-/// Time for one leadership to be taken over, where all of a process are.
-const ONE: Duration = Duration::from_millis(500);
-/// Time for all of them.
-const ALL: Duration = Duration::from_secs(3);
+/// The timeout for each group when a process transfers all of its leaderships.
+const GROUP_TRANSFER_TIMEOUT: Duration = Duration::from_millis(500);
+/// The timeout for all transfers together.
+const TOTAL_TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Host {
-    /// Hands over every leadership that another voter can take. Bounded: who does not take it in time is elected later.
+    /// Transfers every leadership that another voter can take. Groups whose transfer times out hold an election later.
     pub async fn hand_over(&self) {
         let leading: Vec<Group> = self.groups().into_iter().filter(Group::is_leader).collect();
         if leading.is_empty() {
             return;
         }
-        let (began, count) = (Instant::now(), leading.len());
-        let handed = join_all(leading.iter().map(|group| group.hand_over(ONE)));
-        match timeout(ALL, handed).await {
-            Ok(done) => {
-                let handed = done.into_iter().filter(|handed| *handed).count();
+        let (started, count) = (Instant::now(), leading.len());
+        let handed = join_all(leading.iter().map(|group| group.hand_over(GROUP_TRANSFER_TIMEOUT)));
+        match timeout(TOTAL_TRANSFER_TIMEOUT, handed).await {
+            Ok(results) => {
+                let handed = results.into_iter().filter(|handed| *handed).count();
                 if handed > 0 {
-                    tracing::info!(handed, of = count, took = ?began.elapsed(), "leaderships transferred");
+                    tracing::info!(handed, of = count, took = ?started.elapsed(), "leaderships transferred");
                 } else {
-                    // A process with a sick disk tries at each look.
+                    // Debug level, because a process with an unhealthy disk retries on every poll.
                     tracing::debug!(of = count, "no other replica took over a leadership");
                 }
             }
@@ -39,27 +40,27 @@ impl Host {
 }
 
 impl Group {
-    /// Hands the leadership to the voter whose log is nearest, if this replica leads. False if nobody took it within the
-    /// limit: then the others elect one later.
+    /// If this replica is the leader, transfers leadership to the most up-to-date voter. Returns `false` if no voter
+    /// took over within `limit`, in which case the others elect a leader later.
     pub async fn hand_over(&self, limit: Duration) -> bool {
         let Some(voters) = self.tail().membership.map(|membership| membership.voters()) else { return false };
         let status = self.status();
-        // Of a leader, the leader that it knows is itself.
-        let me = status.leader;
-        match heir(voters.into_iter().filter(|node| Some(*node) != me), &status) {
+        // On a leader, this is its own ID.
+        let local_id = status.leader;
+        match pick_successor(voters.into_iter().filter(|node| Some(*node) != local_id), &status) {
             Some(to) => self.transfer_leader(to, limit).await.is_ok(),
             None => false,
         }
     }
 }
 
-/// The voter whose log is nearest to the leader's; none if nobody has answered it.
-fn heir(voters: impl Iterator<Item = NodeId>, status: &GroupStatus) -> Option<NodeId> {
+/// Returns the most up-to-date voter, or `None` if this replica is not the leader or no voter has responded to it.
+fn pick_successor(voters: impl Iterator<Item = NodeId>, status: &GroupStatus) -> Option<NodeId> {
     if status.role != Role::Leader {
         return None;
     }
-    let near = voters.filter_map(|node| Some((status.matched.get(&node).copied().flatten()?, node)));
-    near.max().map(|(_, node)| node)
+    let candidates = voters.filter_map(|node| Some((status.matched.get(&node).copied().flatten()?, node)));
+    candidates.max().map(|(_, node)| node)
 }
 
 #[cfg(test)]
@@ -78,18 +79,18 @@ mod tests {
             applied: None,
             snapshot: None,
             purged: None,
-            receiving: 0,
-            votes: true,
+            snapshot_bytes_received: 0,
+            can_vote: true,
             matched: matched.iter().map(|(node, index)| (*node, index.map(at))).collect(),
             failure: None,
         }
     }
 
     #[test]
-    fn the_voter_that_is_nearest_inherits_and_one_that_never_answered_does_not() {
-        let leads = status(Role::Leader, &[(2, Some(7)), (3, Some(9)), (4, None), (5, Some(9))]);
-        assert_eq!(heir([2, 3, 4].into_iter(), &leads), Some(3));
-        assert_eq!(heir([4].into_iter(), &leads), None);
-        assert_eq!(heir([2, 3].into_iter(), &status(Role::Follower, &[(2, Some(7))])), None);
+    fn successor_is_the_most_up_to_date_responsive_voter() {
+        let leader_status = status(Role::Leader, &[(2, Some(7)), (3, Some(9)), (4, None), (5, Some(9))]);
+        assert_eq!(pick_successor([2, 3, 4].into_iter(), &leader_status), Some(3));
+        assert_eq!(pick_successor([4].into_iter(), &leader_status), None);
+        assert_eq!(pick_successor([2, 3].into_iter(), &status(Role::Follower, &[(2, Some(7))])), None);
     }
 }

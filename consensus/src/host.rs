@@ -1,4 +1,4 @@
-//! All groups of a process: their runtime, their listener, their connections.
+//! Hosts all Raft groups of a process, with their shared runtime, listener and connections.
 
 use std::future::Future;
 use std::net::TcpListener;
@@ -18,21 +18,21 @@ use crate::config::{HostOptions, MESSAGE_BYTES_MAX};
 use crate::error::HostError;
 use crate::group::{Group, Groups};
 use crate::housekeeping;
-use crate::lease::{Lease, Moment};
+use crate::lease::{ClockReading, Lease};
 use crate::log_store::LogStore;
-use crate::machine::Machine;
+use crate::machine::StateMachine;
+use crate::machine_adapter::StateMachineAdapter;
 use crate::network::client::ClientFactory;
 use crate::network::pool::{CONNECTION_WINDOW_BYTES, Peers, Pool, STREAM_WINDOW_BYTES};
 use crate::network::service::Service;
 use crate::raft_types::Raft;
 use crate::replica::Replica;
-use crate::state_machine::StateMachine;
-use crate::store::{Hold, Store};
+use crate::store::{ReadOnlyMode, Store};
 use crate::types::{GroupId, NodeId};
 use crate::wire::raft_server::RaftServer;
 
-/// Runs the groups of a process, on threads of its own: whatever else the process does must not
-/// delay a heartbeat. Cheap to clone; all clones are the same host.
+/// Runs the Raft groups of a process on dedicated threads, so that other work cannot delay heartbeats. Cheap to clone;
+/// clones refer to the same host.
 #[derive(Clone)]
 pub struct Host {
     inner: Arc<Inner>,
@@ -42,20 +42,20 @@ struct Inner {
     store: Store,
     pool: Arc<Pool>,
     groups: Arc<Groups>,
-    /// True once the host stops.
+    /// Set to `true` when shutdown starts.
     stopping: watch::Sender<bool>,
     handle: Handle,
-    /// Taken by whoever shuts the host down.
+    /// `None` once shutdown has started.
     runtime: Mutex<Option<Runtime>>,
 }
 
-/// Streams on one connection: far more than a process has groups.
+/// The maximum number of HTTP/2 streams per connection, far more than a process has groups.
 const STREAMS_MAX: u32 = 65_536;
 
 // === impl Host ===
 
 impl Host {
-    /// A host without groups, that listens to nobody yet.
+    /// Creates a host that has no groups and is not listening yet.
     pub fn new(
         store: Store,
         cluster: ClusterId,
@@ -83,9 +83,9 @@ impl Host {
         Ok(Self { inner: Arc::new(inner) })
     }
 
-    /// The id of this process.
+    /// The node ID of this process.
     pub fn node(&self) -> NodeId {
-        self.inner.pool.me
+        self.inner.pool.local_id
     }
 
     /// The cluster that this process belongs to.
@@ -98,10 +98,10 @@ impl Host {
         &self.inner.store
     }
 
-    /// Sets how fast snapshots, and the log for learners, may leave this process: bytes a second, all together; 0 for as fast
-    /// as can be. A rate below 512 KiB counts as that: a transfer would be taken for stuck.
+    /// Limits the combined rate of outgoing snapshots and log replication to learners, in bytes per second. 0 means
+    /// unlimited. Rates below 512 KiB/s are raised to that, because a slower transfer would appear stalled.
     pub fn throttle_snapshots(&self, rate: u64) {
-        self.inner.pool.throttle.set(rate);
+        self.inner.pool.throttle.set_rate(rate);
     }
 
     /// Serves the other replicas on this listener until the host is shut down. Dropping the future
@@ -110,22 +110,24 @@ impl Host {
         Box::pin(async move {
             let Inner { pool, groups, stopping, .. } = &*self.inner;
             let options = pool.options.clone();
-            let service = Service::new(pool.cluster, pool.me, groups.clone(), Arc::clone(&pool.peers), &options);
+            let service = Service::new(pool.cluster, pool.local_id, groups.clone(), Arc::clone(&pool.peers), &options);
             let (tls, role) = pool.peers.tls();
             let mut stop = stopping.subscribe();
             self.on_runtime(async move {
-                let serve = |error: Box<dyn std::error::Error + Send + Sync>| HostError::Serve(error);
-                listener.set_nonblocking(true).map_err(|error| serve(error.into()))?;
-                let listener = tokio::net::TcpListener::from_std(listener).map_err(|error| serve(error.into()))?;
+                let serve_error = |error: Box<dyn std::error::Error + Send + Sync>| HostError::Serve(error);
+                listener.set_nonblocking(true).map_err(|error| serve_error(error.into()))?;
+                let listener =
+                    tokio::net::TcpListener::from_std(listener).map_err(|error| serve_error(error.into()))?;
                 let keepalive = Duration::from_millis(options.keepalive_ms);
                 let server = Server::builder()
                     .http2_keepalive_interval(Some(keepalive))
                     .http2_keepalive_timeout(Some(keepalive))
                     .initial_stream_window_size(STREAM_WINDOW_BYTES)
                     .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-                    // Each group holds one stream open for as long as its leader leads.
+                    // Each group keeps one stream open for as long as its leader is unchanged.
                     .max_concurrent_streams(Some(STREAMS_MAX))
-                    // After a pause many calls wait here that their callers have given up since: no reason to close the connection.
+                    // After a process pause, many canceled requests are queued here. That must not close the
+                    // connection.
                     .http2_max_pending_accept_reset_streams(Some(STREAMS_MAX as usize))
                     .add_service(
                         RaftServer::new(service)
@@ -133,9 +135,10 @@ impl Host {
                             .max_encoding_message_size(MESSAGE_BYTES_MAX),
                     )
                     .serve_with_incoming(tls.incoming(listener, Port::Only(role)));
-                // Streams end with the runtime: they would stay open as long as their leaders live.
+                // No graceful drain: append streams stay open as long as their leaders run, so they end with the
+                // runtime.
                 tokio::select! {
-                    served = server => served.map_err(|error| serve(error.into())),
+                    served = server => served.map_err(|error| serve_error(error.into())),
                     _ = stop.wait_for(|stopping| *stopping) => Ok(()),
                 }
             })
@@ -143,10 +146,9 @@ impl Host {
         })
     }
 
-    /// Brings a group of this process to life. When it returns, the machine has loaded its state and
-    /// knows every entry of its log, and the replica takes part in everything but elections, which
-    /// it must leave out for one lease.
-    pub fn start_group(&self, id: GroupId, machine: Arc<dyn Machine>) -> BoxFuture<'_, Result<Group, HostError>> {
+    /// Starts the local replica of a group. On return, the state machine has loaded its state and seen every unapplied
+    /// log entry. The replica takes part in everything except elections, which it sits out for one lease period.
+    pub fn start_group(&self, id: GroupId, machine: Arc<dyn StateMachine>) -> BoxFuture<'_, Result<Group, HostError>> {
         Box::pin(async move {
             if id.0 == u64::MAX {
                 return Err(HostError::Options("a group ID must be less than u64::MAX".to_owned()));
@@ -161,7 +163,7 @@ impl Host {
         })
     }
 
-    /// Stops a group, for instance because its replica was removed from it. Its data stays.
+    /// Stops a group and keeps its data, for example after its replica was removed from the membership.
     pub fn stop_group(&self, id: GroupId) -> BoxFuture<'_, Result<(), HostError>> {
         Box::pin(async move {
             let groups = self.inner.groups.clone();
@@ -169,17 +171,18 @@ impl Host {
         })
     }
 
-    /// Stops a group if it runs, and deletes its log and its state; what it promised stays. Returns when that is on disk.
+    /// Stops a group if it is running, and durably deletes its log and state. Its vote and last log position are kept,
+    /// for election safety.
     ///
-    /// [`HostError::Busy`] while it is still starting or stopping: then nothing is deleted, and the caller asks again.
-    /// Whoever reads the state must have been kept from it before.
+    /// Returns [`HostError::Busy`] without deleting anything while the group is starting or stopping; the caller should
+    /// retry. The caller must first stop all readers of the state.
     pub fn discard_group(&self, id: GroupId) -> BoxFuture<'_, Result<(), HostError>> {
         Box::pin(async move {
             let Inner { store, groups, .. } = &*self.inner;
             let (store, groups) = (store.clone(), groups.clone());
             self.on_runtime(async move {
                 match groups.stop(id).await {
-                    Ok(()) | Err(HostError::Unknown(_)) => {}
+                    Ok(()) | Err(HostError::NotRunning(_)) => {}
                     Err(error) => return Err(error),
                 }
                 let discard = async {
@@ -189,28 +192,34 @@ impl Host {
                         Err(_) => Err(HostError::Stopped),
                     }
                 };
-                groups.while_away(id, discard).await
+                groups.while_stopped(id, discard).await
             })
             .await
         })
     }
 
-    /// Has the replica of a group that does not run here go on as this generation of it: `alone`, with all that it holds and
-    /// as the only voter, if the group was recovered from it; with nothing, if it was recovered from another one. Changes
-    /// nothing if it is of this generation or a newer one already. On disk when it returns.
-    pub fn enter_generation(&self, id: GroupId, generation: u64, alone: bool) -> BoxFuture<'_, Result<(), HostError>> {
+    /// Durably moves a stopped replica to a new generation, after its group was recovered from quorum loss.
+    ///
+    /// If `is_survivor`, the group is recovered from this replica, which keeps its data and becomes the only voter.
+    /// Otherwise the replica restarts empty. Does nothing if the replica is already at `generation` or later.
+    pub fn enter_generation(
+        &self,
+        id: GroupId,
+        generation: u64,
+        is_survivor: bool,
+    ) -> BoxFuture<'_, Result<(), HostError>> {
         Box::pin(async move {
             let Inner { store, pool, groups, .. } = &*self.inner;
-            let (store, me, groups) = (store.clone(), pool.me, groups.clone());
+            let (store, local_id, groups) = (store.clone(), pool.local_id, groups.clone());
             self.on_runtime(async move {
-            // Begun only once its place is taken: nothing of the group runs meanwhile.
+            // Runs only once the group's slot is reserved, so the group cannot run concurrently.
             let enter = async {
                 let entered = tokio::task::spawn_blocking(move || {
                     if store.generation(id)? >= generation {
                         return Ok(());
                     }
-                    if alone {
-                        let at = store.recover(id, me, generation)?;
+                    if is_survivor {
+                        let at = store.recover(id, local_id, generation)?;
                         tracing::warn!(group = id.0, generation, %at, "recovering the group from this replica alone");
                         return Ok(());
                     }
@@ -219,55 +228,54 @@ impl Host {
                         generation,
                         "the group was recovered without this replica, which restarts empty"
                     );
-                    Ok(store.begin_generation(id, generation)?)
+                    Ok(store.reset_to_generation(id, generation)?)
                 });
                 entered.await.map_err(|_| HostError::Stopped)?.map_err(HostError::Recover)
             };
-            groups.while_away(id, enter).await
+            groups.while_stopped(id, enter).await
         })
         .await
         })
     }
 
-    /// A group that runs here.
+    /// Returns the group if it is running in this process.
     pub fn group(&self, id: GroupId) -> Option<Group> {
         self.inner.groups.get(id)
     }
 
-    /// Takes no new writes from here on, and leads no group that another voter can lead: no replica here campaigns. Or,
-    /// with `None`, all is as usual again. Said again, it reaches what was just starting when it was said before.
-    pub fn set_hold(&self, hold: Option<Hold>) {
-        self.inner.store.set_hold(hold);
+    /// Enters read-only mode, in which local replicas reject new writes and do not campaign, or leaves it with `None`.
+    /// Calling this again also updates groups that were still starting during the previous call.
+    pub fn set_read_only(&self, mode: Option<ReadOnlyMode>) {
+        self.inner.store.set_read_only(mode);
         for group in self.groups() {
-            group.set_campaigning();
+            group.update_campaigning();
         }
     }
 
-    /// All groups that run here, by id.
+    /// Returns all running groups, ordered by ID.
     pub fn groups(&self) -> Vec<Group> {
         self.inner.groups.all()
     }
 
-    /// Stops everything, in `limit` at most: no thread and no task of the host runs after it. A
-    /// second call does nothing.
-    pub fn shutdown(&self, limit: Duration) -> BoxFuture<'_, ()> {
+    /// Stops all of the host's threads and tasks, waiting at most `timeout`. A second call does nothing.
+    pub fn shutdown(&self, timeout: Duration) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.inner.stopping.send_replace(true);
             let Some(runtime) = self.inner.runtime.lock().take() else { return };
             let groups = self.inner.groups.clone();
             let (done_tx, done) = tokio::sync::oneshot::channel();
-            // Waiting for threads blocks, so it has a thread of its own, and goes on if the caller does not.
+            // Joining threads blocks, so use a dedicated thread. It also finishes if the caller is canceled.
             let waiter = std::thread::spawn(move || {
-                stop(runtime, &groups, limit);
+                stop(runtime, &groups, timeout);
                 done_tx.send(()).ok();
             });
-            // It always reports, because its waiting has a limit.
+            // The thread always signals, because it waits with a timeout.
             done.await.ok();
             waiter.join().ok();
         })
     }
 
-    /// Runs on the threads of the groups, to the end even if the caller goes away.
+    /// Runs `work` to completion on the Raft runtime, even if the caller is canceled.
     async fn on_runtime<T: Send + 'static>(
         &self,
         work: impl Future<Output = Result<T, HostError>> + Send + 'static,
@@ -292,13 +300,13 @@ impl Drop for Inner {
     }
 }
 
-/// Stops all groups in order, then whatever is left of the runtime.
-fn stop(runtime: Runtime, groups: &Groups, limit: Duration) {
-    let deadline = Instant::now() + limit;
+/// Stops all groups gracefully, then shuts down the runtime with any remaining tasks.
+fn stop(runtime: Runtime, groups: &Groups, timeout: Duration) {
+    let deadline = Instant::now() + timeout;
     let running = groups.all();
     let stopped = runtime.block_on(async {
         let all = futures::future::join_all(running.iter().map(Group::stop));
-        tokio::time::timeout(limit * 3 / 4, all).await
+        tokio::time::timeout(timeout * 3 / 4, all).await
     });
     if stopped.is_err() {
         tracing::warn!("some groups did not stop in time; aborting them");
@@ -313,24 +321,25 @@ async fn start_replica(
     pool: Arc<Pool>,
     handle: Handle,
     group: GroupId,
-    machine: Arc<dyn Machine>,
+    machine: Arc<dyn StateMachine>,
 ) -> Result<Group, HostError> {
-    // Before anything of this replica can be heard by others.
-    let ready_at = Instant::now() + pool.options.lease();
+    // Computed before the replica can communicate with its peers.
+    let ready_at = Instant::now() + pool.options.startup_election_delay();
     let name = format!("{}/{group}", pool.cluster);
     let config = Arc::new(pool.options.raft_config(name)?);
     let opened = tokio::task::spawn_blocking(move || {
-        // An earlier life in this process may have written what is not on disk yet, and Raft takes what it finds for
-        // kept. Where a sync has failed, nothing is promised any more (see `Store::hold`), and only reads go on.
+        // A previous run of this replica in the same process may have left unsynced writes, and Raft assumes that
+        // everything it reads is durable. If the sync fails, the replica acknowledges nothing and only serves reads
+        // (see `Store::read_only`).
         if store.wal().wait_blocking().is_err() {
             tracing::warn!(%group, "replica started on a failed disk; it serves reads but acknowledges no writes");
         }
         let replica = Replica::open(store, group, machine)?;
-        let (state_machine, applier) =
-            StateMachine::open(replica.clone()).map_err(|source| HostError::Store { group, source })?;
-        Ok((replica, state_machine, applier))
+        let (state_machine, apply_done) =
+            StateMachineAdapter::open(replica.clone()).map_err(|source| HostError::Store { group, source })?;
+        Ok((replica, state_machine, apply_done))
     });
-    let (replica, state_machine, applier) = match opened.await {
+    let (replica, state_machine, apply_done) = match opened.await {
         Ok(opened) => opened?,
         Err(error) if error.is_panic() => {
             return Err(HostError::Raft { group, reason: "the state machine panicked while loading".to_owned() });
@@ -338,19 +347,19 @@ async fn start_replica(
         Err(_) => return Err(HostError::Stopped),
     };
     let log_store = LogStore::new(replica.clone());
-    let (me, owed) = (pool.me, pool.options.owed());
-    let lease = Arc::new(Lease::new(owed, Moment::now()));
-    let of = (group, replica.generation);
-    let clients = ClientFactory { pool, of, replica: replica.clone(), lease: lease.clone() };
-    let refused = |fatal: openraft::errors::Fatal<_>| HostError::Raft { group, reason: fatal.to_string() };
-    let raft = Raft::new(me, config, clients, log_store, state_machine).await.map_err(refused)?;
-    // Once its task has answered, what it reports is what it found in the store.
-    raft.with_raft_state(|_| ()).await.map_err(refused)?;
-    let group = Group::new(raft, replica, lease, ready_at, handle.clone(), applier);
-    let campaigning = group.clone();
+    let (local_id, follower_lease) = (pool.local_id, pool.options.min_follower_lease());
+    let lease = Arc::new(Lease::new(follower_lease, ClockReading::now()));
+    let group_generation = (group, replica.generation);
+    let clients = ClientFactory { pool, group_generation, replica: replica.clone(), lease: lease.clone() };
+    let raft_error = |fatal: openraft::errors::Fatal<_>| HostError::Raft { group, reason: fatal.to_string() };
+    let raft = Raft::new(local_id, config, clients, log_store, state_machine).await.map_err(raft_error)?;
+    // Once the Raft task has responded, its metrics reflect the stored state.
+    raft.with_raft_state(|_| ()).await.map_err(raft_error)?;
+    let group = Group::new(raft, replica, lease, ready_at, handle.clone(), apply_done);
+    let task_group = group.clone();
     handle.spawn(async move {
         tokio::time::sleep_until(ready_at).await;
-        campaigning.set_campaigning();
+        task_group.update_campaigning();
     });
     Ok(group)
 }

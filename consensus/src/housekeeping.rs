@@ -1,5 +1,5 @@
-//! Cuts logs that have grown by bytes where Raft counts only entries: a thousand large commands
-//! would otherwise stay on disk as long as a thousand small ones.
+//! Compacts Raft logs by size. openraft only counts entries, so it would keep 1,000 large commands on disk as long as
+//! 1,000 small ones.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -9,19 +9,18 @@ use crate::config::HostOptions;
 use crate::error::GroupError;
 use crate::group::{Group, Groups};
 
-/// How often the logs are looked at.
-const INTERVAL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long cutting one log may take.
-const CUT_LIMIT: Duration = Duration::from_secs(10);
+/// The timeout for compacting one log.
+const COMPACTION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Entries that stay, for followers that are a moment behind.
+/// The number of entries retained for followers that lag slightly.
 const KEEP_ENTRIES: u64 = 64;
 
-/// Looks after all groups of a host for as long as its runtime lives.
+/// Compacts the oversized logs of a host's groups until the runtime shuts down.
 pub(crate) async fn run(groups: Arc<Groups>, options: HostOptions) {
     let bytes_max = options.log_mib_max << 20;
-    let mut ticks = tokio::time::interval(INTERVAL);
+    let mut ticks = tokio::time::interval(POLL_INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
@@ -29,8 +28,9 @@ pub(crate) async fn run(groups: Arc<Groups>, options: HostOptions) {
             if group.replica().log_bytes.load(Ordering::Relaxed) <= bytes_max {
                 continue;
             }
-            match cut(&group).await {
-                // A follower may be reading what should go: it goes when the log has grown as much again.
+            match compact(&group).await {
+                // A timeout may mean that a follower is still reading the entries. They are purged the next time that
+                // the log grows by the size limit.
                 Ok(()) | Err(GroupError::TimedOut) => {}
                 Err(error) => tracing::warn!(group = %group.id(), %error, "failed to compact a large Raft log"),
             }
@@ -38,6 +38,6 @@ pub(crate) async fn run(groups: Arc<Groups>, options: HostOptions) {
     }
 }
 
-async fn cut(group: &Group) -> Result<(), GroupError> {
-    group.cut_log(KEEP_ENTRIES, CUT_LIMIT).await
+async fn compact(group: &Group) -> Result<(), GroupError> {
+    group.compact_retaining(KEEP_ENTRIES, COMPACTION_TIMEOUT).await
 }

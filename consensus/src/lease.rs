@@ -1,24 +1,26 @@
-//! The leader's lease: for how long nobody else can have been elected, so that this replica alone knows all that was
-//! acknowledged.
+//! The leader lease: a period in which no other leader can be elected, so the leader can serve consistent reads alone.
 //!
-//! A follower that hears its leader votes for nobody else for [`HostOptions::owed_ms`](crate::HostOptions) at least. So a
-//! leader whose heartbeats of a time `t` a majority has answered leads alone until `t` plus that, by a clock that runs as
-//! fast as theirs; a fifth is taken off for clocks that do not quite. The time is that of the very heartbeat that is answered:
-//! Raft's own figure also counts messages that nobody may have received. What could break this, and what is done:
+//! After a message from its leader, a follower votes for no other candidate for at least
+//! [`HostOptions::min_follower_lease_ms`](crate::HostOptions). So if a majority acknowledges heartbeats sent at time
+//! `t`, the leader is the only one until `t` plus that duration, less 20% for clock drift. `t` is the send time of the
+//! acknowledged heartbeat itself, because openraft's own timestamp also counts messages that may never have arrived.
 //!
-//! - *The leadership is handed over*: the others then vote at once, whatever they owe. The lease is barred before the
-//!   order is given, and stays so for every term up to the one in which it was carried out.
-//! - *The leader itself votes for another*: it counts among those who promise. The lease is barred before anybody learns of
-//!   the vote.
-//! - *A follower restarts* and forgets what it owes: it takes part in no election until that time is over
-//!   (`network::service`, `host`).
-//! - *The machine is suspended*: the clock that is read here stands still then, the others' do not. A second clock that goes
-//!   on tells ([`Moment`]); nothing that was sent before counts any more.
-//! - *The leader is new*: what its predecessors committed shows here once an entry of its own term is applied.
-//! - *Members change*: whoever may elect is a majority of each half, and so is who answered the leader. A leader that is
-//!   no voter of every half has no lease.
+//! These cases could break the guarantee:
 //!
-//! Pure but for [`Moment::now`].
+//! - *Leadership transfer*: followers vote immediately, despite the lease. The lease is disabled before the transfer is
+//!   triggered, and stays revoked for every term up to the one in which it was triggered.
+//! - *The leader votes for another node*: the leader counts toward its own majority, so the lease is revoked before the
+//!   vote is sent.
+//! - *A follower restarts* and forgets the lease that it granted: it stays out of elections until that lease must have
+//!   expired (`network::service`, `host`).
+//! - *The machine is suspended*: its monotonic clock stops, but the followers' clocks do not. A second clock that keeps
+//!   running detects this ([`ClockReading`]), and earlier heartbeats no longer count.
+//! - *The leader is new*: entries committed by earlier leaders are only certain to be visible once it has applied an
+//!   entry of its own term.
+//! - *The membership is joint*: an election needs a majority of both voter sets, and so does the lease. A leader that
+//!   is not in both sets has no lease.
+//!
+//! This module is pure except for [`ClockReading::now`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -31,40 +33,40 @@ use tokio::time::Instant;
 
 use crate::types::NodeId;
 
-/// Of what followers owe, as much is not relied on.
-const MARGIN: u32 = 5;
+/// The leader shortens the followers' lease by 1/5 to allow for clock drift.
+const DRIFT_MARGIN_DIVISOR: u32 = 5;
 
-/// By so much the clock that goes on through a suspension may run ahead of the other before that is one.
-const SUSPENDED: Duration = Duration::from_millis(1);
+/// If the boot clock gains more than this on the monotonic clock, the machine is assumed to have been suspended.
+const SUSPEND_THRESHOLD: Duration = Duration::from_millis(1);
 
-/// The lease of one replica, while it leads.
+/// Tracks whether a replica holds the leader lease.
 pub struct Lease {
-    /// How long a heartbeat that was answered counts.
-    length: Duration,
-    /// The newest heartbeat that each other member has answered.
-    answered: Mutex<BTreeMap<NodeId, Heartbeat>>,
-    /// Leaderships up to this term have none.
-    barred: AtomicU64,
-    /// Orders to hand the leadership over whose term is not known yet.
-    handing_over: AtomicUsize,
-    /// When this was made: the two below are counted from here, by the clock that Raft reads.
-    made: Instant,
-    /// What was sent up to here does not count: the machine was suspended since, nanoseconds.
-    not_before: AtomicU64,
-    /// How far the clocks are apart, nanoseconds.
-    apart: AtomicU64,
+    /// How long an acknowledged heartbeat counts, from its send time.
+    duration: Duration,
+    /// The latest heartbeat that each other member has acknowledged.
+    acked: Mutex<BTreeMap<NodeId, Heartbeat>>,
+    /// There is no lease in this term or any earlier one.
+    revoked_through_term: AtomicU64,
+    /// The number of leadership transfers whose term is not known yet.
+    pending_transfers: AtomicUsize,
+    /// The monotonic origin for the next two fields.
+    created_at: Instant,
+    /// When a suspend was last detected. Heartbeats sent up to then do not count.
+    not_before_ns: AtomicU64,
+    /// The boot clock's lead over the monotonic clock.
+    clock_offset_ns: AtomicU64,
 }
 
-/// What a replica says of its leadership.
+/// A replica's own view of its leadership, which the lease validates.
 #[derive(Debug, Clone, Copy)]
-pub struct Claim<'a> {
-    /// Who it is.
+pub struct LeadershipClaim<'a> {
+    /// The replica's node ID.
     pub node: NodeId,
-    /// The term in which it leads; `None` if it does not.
-    pub leads_in: Option<u64>,
-    /// The term of the newest entry that is part of its state.
+    /// The term in which the replica is the leader, or `None` if it is not.
+    pub leader_term: Option<u64>,
+    /// The term of the last applied entry.
     pub applied_term: Option<u64>,
-    /// The voters of the newest membership in its log.
+    /// The voter sets of the latest membership in the log.
     pub voters: &'a [BTreeSet<NodeId>],
 }
 
@@ -75,105 +77,110 @@ struct Heartbeat {
     sent: Instant,
 }
 
-/// A moment by two clocks: one that stands still while the machine is suspended, and one that goes on.
+/// A reading of two clocks, whose difference reveals whether the machine was suspended.
 #[derive(Debug, Clone, Copy)]
-pub struct Moment {
-    /// By the clock that Raft reads.
-    pub awake: Instant,
-    /// By the other, since some beginning; without it nothing is known of suspensions, and no lease holds.
-    pub always: Option<Duration>,
+pub struct ClockReading {
+    /// The clock that Raft uses. It stops during a suspend.
+    pub monotonic: Instant,
+    /// `CLOCK_BOOTTIME`, which keeps running during a suspend. If it is unavailable, suspends cannot be detected and no
+    /// lease is valid.
+    pub boottime: Option<Duration>,
 }
 
 // === impl Lease ===
 
 impl Lease {
-    /// Followers owe `owed`.
-    pub fn new(owed: Duration, now: Moment) -> Self {
+    /// `follower_lease` is the minimum time for which followers withhold their votes after a heartbeat.
+    pub fn new(follower_lease: Duration, now: ClockReading) -> Self {
         Self {
-            length: owed - owed / MARGIN,
-            answered: Mutex::default(),
-            barred: AtomicU64::new(0),
-            handing_over: AtomicUsize::new(0),
-            made: now.awake,
-            not_before: AtomicU64::new(0),
-            apart: AtomicU64::new(now.always.map_or(0, nanoseconds)),
+            duration: follower_lease - follower_lease / DRIFT_MARGIN_DIVISOR,
+            acked: Mutex::default(),
+            revoked_through_term: AtomicU64::new(0),
+            pending_transfers: AtomicUsize::new(0),
+            created_at: now.monotonic,
+            not_before_ns: AtomicU64::new(0),
+            clock_offset_ns: AtomicU64::new(now.boottime.map_or(0, nanoseconds)),
         }
     }
 
-    /// Whether what this replica knows, read from now on, is all that was acknowledged before now.
-    pub fn holds(&self, claim: &Claim<'_>, now: Moment) -> bool {
-        let (Some(term), Some(always)) = (claim.leads_in, now.always) else { return false };
+    /// Whether a local read that starts after `now` is certain to see every write acknowledged before `now`.
+    pub fn is_valid(&self, claim: &LeadershipClaim<'_>, now: ClockReading) -> bool {
+        let (Some(term), Some(boottime)) = (claim.leader_term, now.boottime) else { return false };
         claim.applied_term == Some(term)
             && !claim.voters.is_empty()
-            && self.is_free(term)
-            && self.has_majorities(claim, term, now.awake, self.awake_since(now.awake, always))
+            && self.is_enabled(term)
+            && self.has_majorities(claim, term, now.monotonic, self.last_resume_ns(now.monotonic, boottime))
     }
 
-    /// A member has answered a heartbeat as its leader's, which was sent then in this term.
-    pub fn answered(&self, node: NodeId, term: u64, sent: Instant) {
+    /// Records that `node` accepted a heartbeat that this leader sent at `sent` in `term`.
+    pub fn record_ack(&self, node: NodeId, term: u64, sent: Instant) {
         let heartbeat = Heartbeat { term, sent };
-        let mut answered = self.answered.lock();
-        let newest = answered.entry(node).or_insert(heartbeat);
+        let mut acked = self.acked.lock();
+        let newest = acked.entry(node).or_insert(heartbeat);
         *newest = heartbeat.max(*newest);
     }
 
-    /// This replica has voted for another one in this term. Before that one learns of it.
-    pub fn voted(&self, term: u64) {
-        self.barred.fetch_max(term.saturating_sub(1), Ordering::SeqCst);
+    /// Records a vote for another node, which revokes the lease for all terms before `term`. Must be called before the
+    /// candidate receives the vote.
+    pub fn record_vote(&self, term: u64) {
+        self.revoked_through_term.fetch_max(term.saturating_sub(1), Ordering::SeqCst);
     }
 
-    /// An order to hand the leadership over is about to be given: there is no lease until [`Self::handed_over`].
-    pub fn hand_over(&self) {
-        self.handing_over.fetch_add(1, Ordering::SeqCst);
+    /// Disables the lease until [`Self::finish_transfer`]. Must be called before triggering a leadership transfer.
+    pub fn start_transfer(&self) {
+        self.pending_transfers.fetch_add(1, Ordering::SeqCst);
     }
 
-    /// The order was carried out in this term or before.
-    pub fn handed_over(&self, term: u64) {
-        self.barred.fetch_max(term, Ordering::SeqCst);
-        self.handing_over.fetch_sub(1, Ordering::SeqCst);
+    /// Records that the transfer was triggered in `term` or earlier, and revokes the lease for those terms.
+    pub fn finish_transfer(&self, term: u64) {
+        self.revoked_through_term.fetch_max(term, Ordering::SeqCst);
+        self.pending_transfers.fetch_sub(1, Ordering::SeqCst);
     }
 
-    /// Whether of each half of the voters a majority has promised and this replica is one.
-    fn has_majorities(&self, claim: &Claim<'_>, term: u64, now: Instant, awake_since: u64) -> bool {
-        let answered = self.answered.lock();
-        let counts = |heartbeat: &&Heartbeat| {
-            let is_fresh = now < heartbeat.sent + self.length || dnc_planted::is(Bug::LeaseNeverEnds);
-            let sent = nanoseconds(heartbeat.sent.saturating_duration_since(self.made));
-            heartbeat.term == term && is_fresh && sent > awake_since
+    /// Whether every voter set contains this replica and has a majority with recent acknowledgments.
+    fn has_majorities(&self, claim: &LeadershipClaim<'_>, term: u64, now: Instant, last_resume_ns: u64) -> bool {
+        let acked = self.acked.lock();
+        let is_current = |heartbeat: &&Heartbeat| {
+            let is_fresh = now < heartbeat.sent + self.duration || dnc_planted::is(Bug::LeaseNeverEnds);
+            let sent = nanoseconds(heartbeat.sent.saturating_duration_since(self.created_at));
+            heartbeat.term == term && is_fresh && sent > last_resume_ns
         };
-        let promises = |node: &&NodeId| **node == claim.node || answered.get(node).filter(counts).is_some();
+        let grants_lease = |node: &&NodeId| **node == claim.node || acked.get(node).filter(is_current).is_some();
         let is_majority = |voters: &BTreeSet<NodeId>| {
-            voters.contains(&claim.node) && voters.iter().filter(promises).count() * 2 > voters.len()
+            voters.contains(&claim.node) && voters.iter().filter(grants_lease).count() * 2 > voters.len()
         };
         claim.voters.iter().all(is_majority)
     }
 
-    /// Whether no order was given that lets others vote in this term.
-    fn is_free(&self, term: u64) -> bool {
-        let free = self.handing_over.load(Ordering::SeqCst) == 0 && term > self.barred.load(Ordering::SeqCst);
-        free || dnc_planted::is(Bug::LeaseAcrossHandover)
+    /// Whether no leadership transfer or vote has disabled the lease for `term`.
+    fn is_enabled(&self, term: u64) -> bool {
+        let enabled = self.pending_transfers.load(Ordering::SeqCst) == 0
+            && term > self.revoked_through_term.load(Ordering::SeqCst);
+        enabled || dnc_planted::is(Bug::LeaseAcrossHandover)
     }
 
-    /// When the machine was last found to have been suspended; nanoseconds.
-    fn awake_since(&self, awake: Instant, always: Duration) -> u64 {
-        let awake = nanoseconds(awake.saturating_duration_since(self.made));
-        let apart = nanoseconds(always).saturating_sub(awake);
-        if apart > self.apart.load(Ordering::SeqCst).saturating_add(nanoseconds(SUSPENDED)) {
-            // In this order: whoever reads that the clocks are so far apart knows since when.
-            self.not_before.fetch_max(awake, Ordering::SeqCst);
-            self.apart.fetch_max(apart, Ordering::SeqCst);
+    /// Checks for a suspend, and returns when one was last detected, in nanoseconds since `created_at`.
+    fn last_resume_ns(&self, monotonic: Instant, boottime: Duration) -> u64 {
+        let monotonic = nanoseconds(monotonic.saturating_duration_since(self.created_at));
+        let clock_offset_ns = nanoseconds(boottime).saturating_sub(monotonic);
+        if clock_offset_ns > self.clock_offset_ns.load(Ordering::SeqCst).saturating_add(nanoseconds(SUSPEND_THRESHOLD))
+        {
+            // Order matters: a thread that sees the new offset must also see the new cutoff.
+            self.not_before_ns.fetch_max(monotonic, Ordering::SeqCst);
+            self.clock_offset_ns.fetch_max(clock_offset_ns, Ordering::SeqCst);
         }
-        self.not_before.load(Ordering::SeqCst)
+        self.not_before_ns.load(Ordering::SeqCst)
     }
 }
 
-// === impl Moment ===
+// === impl ClockReading ===
 
-impl Moment {
-    /// Now. The clock that goes on is read first: who is held up between the two sees them nearer to each other, never further.
+impl ClockReading {
+    /// Reads both clocks. The boot clock is read first, so a delay between the reads can only shrink the offset, and
+    /// never looks like a suspend.
     pub fn now() -> Self {
-        let always = clock_gettime(ClockId::CLOCK_BOOTTIME).ok().map(Duration::from);
-        Self { awake: Instant::now(), always }
+        let boottime = clock_gettime(ClockId::CLOCK_BOOTTIME).ok().map(Duration::from);
+        Self { monotonic: Instant::now(), boottime }
     }
 }
 
@@ -185,137 +192,144 @@ fn nanoseconds(time: Duration) -> u64 {
 mod tests {
     use super::*;
 
-    const OWED: Duration = Duration::from_millis(1_000);
+    const FOLLOWER_LEASE: Duration = Duration::from_millis(1_000);
 
-    struct World {
+    struct Fixture {
         lease: Lease,
-        begun: Instant,
+        start: Instant,
         voters: Vec<BTreeSet<NodeId>>,
     }
 
-    impl World {
+    impl Fixture {
         fn new() -> Self {
-            let begun = Instant::now();
-            Self { lease: Lease::new(OWED, moment(begun, 0, 0)), begun, voters: vec![BTreeSet::from([1, 2, 3])] }
+            let start = Instant::now();
+            Self {
+                lease: Lease::new(FOLLOWER_LEASE, clock_reading(start, 0, 0)),
+                start,
+                voters: vec![BTreeSet::from([1, 2, 3])],
+            }
         }
 
-        /// Node 1 leads in term 4.
-        fn claim(&self) -> Claim<'_> {
-            Claim { node: 1, leads_in: Some(4), applied_term: Some(4), voters: &self.voters }
+        /// Node 1 is the leader in term 4.
+        fn claim(&self) -> LeadershipClaim<'_> {
+            LeadershipClaim { node: 1, leader_term: Some(4), applied_term: Some(4), voters: &self.voters }
         }
 
-        /// Node 2 has answered what was sent at this time, and perhaps it was answered before.
-        fn answered(&self, sent_ms: u64) {
-            self.lease.answered(2, 4, self.begun + Duration::from_millis(sent_ms));
+        /// Node 2 acknowledges the heartbeat sent at `sent_ms`, possibly not for the first time.
+        fn record_ack(&self, sent_ms: u64) {
+            self.lease.record_ack(2, 4, self.start + Duration::from_millis(sent_ms));
         }
 
-        fn holds(&self, sent_ms: u64, now_ms: u64, suspended_ms: u64) -> bool {
-            self.answered(sent_ms);
-            self.lease.holds(&self.claim(), moment(self.begun, now_ms, suspended_ms))
-        }
-    }
-
-    fn moment(begun: Instant, awake_ms: u64, suspended_ms: u64) -> Moment {
-        Moment {
-            awake: begun + Duration::from_millis(awake_ms),
-            always: Some(Duration::from_millis(9_000 + awake_ms + suspended_ms)),
+        fn is_valid_after_ack(&self, sent_ms: u64, now_ms: u64, suspended_ms: u64) -> bool {
+            self.record_ack(sent_ms);
+            self.lease.is_valid(&self.claim(), clock_reading(self.start, now_ms, suspended_ms))
         }
     }
 
-    #[test]
-    fn it_ends_before_what_followers_owe_ends() {
-        let world = World::new();
-        assert!(world.holds(100, 100, 0));
-        assert!(world.holds(100, 899, 0));
-        assert!(!world.holds(100, 900, 0));
+    fn clock_reading(start: Instant, monotonic_ms: u64, suspended_ms: u64) -> ClockReading {
+        ClockReading {
+            monotonic: start + Duration::from_millis(monotonic_ms),
+            boottime: Some(Duration::from_millis(9_000 + monotonic_ms + suspended_ms)),
+        }
     }
 
     #[test]
-    fn who_does_not_lead_or_has_applied_nothing_of_its_own_term_has_none() {
-        let world = World::new();
-        let now = moment(world.begun, 150, 0);
-        assert!(!world.lease.holds(&world.claim(), now), "nobody has answered");
-        assert!(world.holds(100, 150, 0));
+    fn leader_lease_expires_before_follower_lease() {
+        let fixture = Fixture::new();
+        assert!(fixture.is_valid_after_ack(100, 100, 0));
+        assert!(fixture.is_valid_after_ack(100, 899, 0));
+        assert!(!fixture.is_valid_after_ack(100, 900, 0));
+    }
+
+    #[test]
+    fn lease_requires_leadership_quorum_and_an_applied_entry_of_the_term() {
+        let fixture = Fixture::new();
+        let now = clock_reading(fixture.start, 150, 0);
+        assert!(!fixture.lease.is_valid(&fixture.claim(), now), "no heartbeat was acknowledged");
+        assert!(fixture.is_valid_after_ack(100, 150, 0));
         for claim in [
-            Claim { leads_in: None, ..world.claim() },
-            Claim { applied_term: Some(3), ..world.claim() },
-            Claim { applied_term: None, ..world.claim() },
-            Claim { leads_in: Some(5), applied_term: Some(5), ..world.claim() },
-            Claim { node: 9, ..world.claim() },
-            Claim { voters: &[], ..world.claim() },
-            Claim { voters: &[BTreeSet::from([1, 2, 3, 4, 5])], ..world.claim() },
+            LeadershipClaim { leader_term: None, ..fixture.claim() },
+            LeadershipClaim { applied_term: Some(3), ..fixture.claim() },
+            LeadershipClaim { applied_term: None, ..fixture.claim() },
+            LeadershipClaim { leader_term: Some(5), applied_term: Some(5), ..fixture.claim() },
+            LeadershipClaim { node: 9, ..fixture.claim() },
+            LeadershipClaim { voters: &[], ..fixture.claim() },
+            LeadershipClaim { voters: &[BTreeSet::from([1, 2, 3, 4, 5])], ..fixture.claim() },
         ] {
-            assert!(!world.lease.holds(&claim, now), "{claim:?}");
+            assert!(!fixture.lease.is_valid(&claim, now), "{claim:?}");
         }
-        // Whoever is the only voter cannot be succeeded without its own vote.
-        assert!(world.lease.holds(&Claim { voters: &[BTreeSet::from([1])], ..world.claim() }, now));
+        // A sole voter cannot be replaced without its own vote.
+        assert!(fixture.lease.is_valid(&LeadershipClaim { voters: &[BTreeSet::from([1])], ..fixture.claim() }, now));
     }
 
     #[test]
-    fn the_newest_heartbeat_of_the_newest_term_counts() {
-        let world = World::new();
-        world.answered(300);
-        assert!(world.holds(100, 1_050, 0), "an answer that comes late makes nothing older");
-        world.lease.answered(2, 5, world.begun + Duration::from_millis(900));
-        assert!(!world.holds(950, 1_000, 0), "who has heard a later leader promises nothing to an earlier one");
+    fn latest_heartbeat_of_the_latest_term_counts() {
+        let fixture = Fixture::new();
+        fixture.record_ack(300);
+        assert!(fixture.is_valid_after_ack(100, 1_050, 0), "a late ack must not replace a newer one");
+        fixture.lease.record_ack(2, 5, fixture.start + Duration::from_millis(900));
+        assert!(
+            !fixture.is_valid_after_ack(950, 1_000, 0),
+            "a follower in a later term grants no lease for an earlier one"
+        );
     }
 
     #[test]
-    fn a_vote_ends_it_for_the_terms_before() {
-        let world = World::new();
-        world.lease.voted(4);
-        assert!(world.holds(100, 150, 0));
-        world.lease.voted(5);
-        assert!(!world.holds(100, 150, 0));
+    fn vote_revokes_the_lease_for_earlier_terms() {
+        let fixture = Fixture::new();
+        fixture.lease.record_vote(4);
+        assert!(fixture.is_valid_after_ack(100, 150, 0));
+        fixture.lease.record_vote(5);
+        assert!(!fixture.is_valid_after_ack(100, 150, 0));
     }
 
     #[test]
-    fn while_members_change_the_leader_must_belong_to_both_halves() {
-        let world = World::new();
-        world.answered(100);
-        let (in_both, in_one, unheard) = ([[1, 2, 3], [1, 2, 4]], [[1, 2, 3], [2, 4, 5]], [[1, 2, 3], [1, 4, 5]]);
-        for (voters, holds) in [(in_both, true), (in_one, false), (unheard, false)] {
+    fn joint_membership_requires_leader_and_quorum_in_both_sets() {
+        let fixture = Fixture::new();
+        fixture.record_ack(100);
+        let (in_both, in_one, unacked) = ([[1, 2, 3], [1, 2, 4]], [[1, 2, 3], [2, 4, 5]], [[1, 2, 3], [1, 4, 5]]);
+        for (voters, expected) in [(in_both, true), (in_one, false), (unacked, false)] {
             let voters = voters.map(BTreeSet::from);
-            let claim = Claim { voters: &voters, ..world.claim() };
-            assert_eq!(world.lease.holds(&claim, moment(world.begun, 150, 0)), holds);
+            let claim = LeadershipClaim { voters: &voters, ..fixture.claim() };
+            assert_eq!(fixture.lease.is_valid(&claim, clock_reading(fixture.start, 150, 0)), expected);
         }
     }
 
     #[test]
-    fn a_handover_ends_it_for_its_term_and_not_for_later_ones() {
-        let world = World::new();
-        world.lease.hand_over();
-        assert!(!world.holds(100, 150, 0));
-        world.lease.hand_over();
-        world.lease.handed_over(4);
-        // The other order may be carried out in any term yet.
-        world.lease.answered(3, 6, world.begun + Duration::from_millis(100));
-        let later = Claim { leads_in: Some(6), applied_term: Some(6), ..world.claim() };
-        assert!(!world.lease.holds(&later, moment(world.begun, 150, 0)));
-        world.lease.handed_over(5);
-        assert!(!world.holds(100, 150, 0));
-        assert!(world.lease.holds(&later, moment(world.begun, 150, 0)));
+    fn transfer_revokes_the_lease_but_not_for_later_terms() {
+        let fixture = Fixture::new();
+        fixture.lease.start_transfer();
+        assert!(!fixture.is_valid_after_ack(100, 150, 0));
+        fixture.lease.start_transfer();
+        fixture.lease.finish_transfer(4);
+        // The second transfer is still pending, and could be triggered in any term.
+        fixture.lease.record_ack(3, 6, fixture.start + Duration::from_millis(100));
+        let later = LeadershipClaim { leader_term: Some(6), applied_term: Some(6), ..fixture.claim() };
+        assert!(!fixture.lease.is_valid(&later, clock_reading(fixture.start, 150, 0)));
+        fixture.lease.finish_transfer(5);
+        assert!(!fixture.is_valid_after_ack(100, 150, 0));
+        assert!(fixture.lease.is_valid(&later, clock_reading(fixture.start, 150, 0)));
     }
 
     #[test]
-    fn what_was_sent_before_a_suspension_does_not_count_after_it() {
-        let world = World::new();
-        assert!(world.holds(100, 150, 0));
-        // For Raft's clock no time has passed.
-        assert!(!world.holds(100, 151, 5_000));
-        assert!(!world.holds(100, 152, 5_000));
-        assert!(!world.holds(151, 153, 5_000));
-        assert!(world.holds(160, 170, 5_000));
-        // Whoever is held up between the two clocks sees less of a distance.
-        assert!(world.holds(160, 171, 4_990));
-        assert!(!world.holds(160, 172, 5_002));
+    fn suspend_invalidates_earlier_heartbeats() {
+        let fixture = Fixture::new();
+        assert!(fixture.is_valid_after_ack(100, 150, 0));
+        // The monotonic clock did not advance during the suspend.
+        assert!(!fixture.is_valid_after_ack(100, 151, 5_000));
+        assert!(!fixture.is_valid_after_ack(100, 152, 5_000));
+        assert!(!fixture.is_valid_after_ack(151, 153, 5_000));
+        assert!(fixture.is_valid_after_ack(160, 170, 5_000));
+        // A delay between the two clock reads shrinks the offset, which is not a suspend.
+        assert!(fixture.is_valid_after_ack(160, 171, 4_990));
+        assert!(!fixture.is_valid_after_ack(160, 172, 5_002));
     }
 
     #[test]
-    fn a_kernel_without_the_second_clock_has_no_leases() {
-        let world = World::new();
-        world.answered(100);
-        let now = Moment { awake: world.begun + Duration::from_millis(150), always: None };
-        assert!(!world.lease.holds(&world.claim(), now));
+    fn no_lease_without_a_boot_clock() {
+        let fixture = Fixture::new();
+        fixture.record_ack(100);
+        let now = ClockReading { monotonic: fixture.start + Duration::from_millis(150), boottime: None };
+        assert!(!fixture.lease.is_valid(&fixture.claim(), now));
     }
 }

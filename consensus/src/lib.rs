@@ -1,37 +1,43 @@
-//! Consensus: openraft on RocksDB and gRPC, for any state machine.
+//! Consensus for any state machine: openraft on RocksDB and gRPC.
 //!
-//! A process opens one [`Store`], starts one [`Host`] on it, and runs any number of Raft groups
-//! there, each around a [`Machine`] of the caller's. What is acknowledged by [`Group::write`] is on
-//! the disks of a majority, and survives whatever happens to the rest.
+//! A process opens one [`Store`], starts one [`Host`] on it, and runs any number of Raft groups there, each with a
+//! caller-provided [`StateMachine`]. A write that [`Group::write`] acknowledges is durable on a majority of the
+//! replicas, so it survives the loss of the others.
 //!
-//! This crate knows nothing of numbers, registries or catalogs: commands, replies, keys and values
-//! are bytes. It never decides who belongs to a group, never looks at a clock to answer a read, and
-//! lets no type of the Raft library out. It is the only user of that library's traits.
+//! This crate knows nothing about phone numbers, registries or catalogs: commands, replies, keys and values are bytes.
+//! It never decides a group's membership, never relies on a clock in [`Group::linearize`], and exposes no openraft
+//! types. No other product crate uses openraft's traits.
 //!
-//! Start reading at [`machine`](Machine), the caller's side; then `host` (how a process runs its
-//! groups), `group` (what can be done with one), `log_store` and `state_machine` (what Raft
-//! writes, and when that is on disk), `snapshot` and `keyspace` (how a replica is brought up to date
-//! without its log), `network` (how replicas speak to each other). What they say and store is in
-//! `proto/dnc/raft/v1`; `messages` turns the library's types into that, `records` and `codec` put it on disk.
+//! Start with [`StateMachine`], which the caller implements. Then read:
 //!
-//! What must hold here, and where it is seen to:
+//! - `host`: how a process runs its groups.
+//! - `group`: the operations on one group.
+//! - `log_store` and `machine_adapter`: the data that Raft writes, and when it is durable.
+//! - `snapshot` and `keyspace`: how a replica catches up without the log.
+//! - `network`: the RPCs between replicas.
 //!
-//! - Acknowledged means synced: `wal_sync` calls back only after fsync, and never again after one
-//!   has failed.
-//! - What was synced is never forgotten silently: `wal_recovery`.
-//! - The state and the applied position are written as one: [`Transition::commit`].
-//! - Readers never see half a snapshot: `keyspace`'s epochs.
-//! - A replica that has just started owes its lease: `network::service` refuses votes, `host` keeps
-//!   it from campaigning.
-//! - The leader's lease ends before anybody else can lead: `lease`.
-//! - Damage is noted once, by whoever meets with it: `damage`.
-//! - Nobody takes a call that is meant for somebody else: `network::identity`.
-//! - What an earlier release stored opens, and a folder of a newer one is left alone: `codec`, `format`.
-//! - A group that was recovered from one replica never hears of its former members again: `recover`.
+//! The wire and storage formats are defined in `proto/dnc/raft/v1`. `messages` converts openraft's types to them, and
+//! `records` and `codec` encode them for storage.
+//!
+//! # Invariants
+//!
+//! - Acknowledged writes are synced: `wal_sync` reports success only after an fsync, and never after an fsync has
+//!   failed.
+//! - Synced data is never lost silently (`wal_recovery`).
+//! - The state and the applied position are written atomically ([`Transition::commit`]).
+//! - Readers never see a partial snapshot (the epochs in `keyspace`).
+//! - A replica that has just started waits out any lease that it granted earlier: `network::service` rejects vote
+//!   requests, and `host` keeps it from campaigning.
+//! - A leader's lease expires before another leader can be elected (`lease`).
+//! - Corruption is recorded once, by the first operation that detects it (`corruption`).
+//! - A node rejects RPCs that are addressed to another node or cluster (`network::identity`).
+//! - Data from earlier releases stays readable, and a store from a newer release is left untouched (`codec`, `format`).
+//! - A group that was recovered from a single replica ignores its former members (`recover`).
 
+mod backpressure;
 mod codec;
 mod config;
-mod damage;
+mod corruption;
 mod db;
 mod discard;
 mod disk;
@@ -49,11 +55,11 @@ mod lease;
 mod log;
 mod log_store;
 mod machine;
+mod machine_adapter;
 mod membership;
 pub mod memory;
 mod messages;
 mod network;
-mod pace;
 mod peek;
 mod periodic;
 mod raft_types;
@@ -64,7 +70,6 @@ mod recover;
 mod replica;
 mod scrub;
 mod snapshot;
-mod state_machine;
 mod store;
 mod tail;
 #[cfg(test)]
@@ -79,20 +84,20 @@ mod workbench;
 
 pub use codec::CodecError;
 pub use config::{COMMAND_BYTES_MAX, HostOptions, PAIR_BYTES_MAX, StoreOptions};
-pub use disk::{Disk, DiskOptions};
+pub use disk::{DiskMonitor, DiskOptions};
 pub use dnc_proto::{ClusterId, ParseClusterIdError};
 pub use error::{GroupError, HostError, MachineError, ReadError, StoreError, WriteError};
-pub use group::{Brief, Group, GroupStatus};
+pub use group::{Group, GroupStatus, GroupSummary};
 pub use host::Host;
 pub use keyspace::Keyspace;
-pub use lease::{Claim, Lease, Moment};
-pub use machine::{Machine, Transition};
+pub use lease::{ClockReading, LeadershipClaim, Lease};
+pub use machine::{StateMachine, Transition};
 pub use membership::MembershipChange;
 pub use messages::MissingField;
 pub use network::pool::Peers;
 pub use read_view::ReadView;
 pub use recover::RecoverError;
-pub use store::{Closing, DiskState, Hold, Store, StoreStats};
+pub use store::{CloseWatcher, DiskState, ReadOnlyMode, Store, StoreStats};
 pub use tail::TailCell;
 pub use types::{GroupId, LogPosition, Membership, NodeId, Role, Tail};
 pub use wal_sync::SyncCounters;

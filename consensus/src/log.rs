@@ -1,4 +1,4 @@
-//! The log's entries in RocksDB: keys, encoding, reading. No opinion on when to write.
+//! The keys, encoding and reading of Raft log entries in RocksDB. Callers decide when to write.
 
 use rocksdb::WriteBatch;
 
@@ -16,69 +16,75 @@ pub(crate) fn key(group: GroupId, index: u64) -> [u8; 16] {
     key
 }
 
-/// The key after all entries of a group. (The entry at `u64::MAX` does not exist.)
-pub(crate) fn end(group: GroupId) -> [u8; 16] {
+/// The exclusive upper bound of a group's log keys. No entry has index `u64::MAX`.
+pub(crate) fn end_key(group: GroupId) -> [u8; 16] {
     key(group, u64::MAX)
 }
 
-/// Adds an entry to a batch, and returns its bytes.
+/// Adds an entry to a batch, and returns its encoded size.
 pub(crate) fn put(db: &Db, batch: &mut WriteBatch, group: GroupId, entry: &Entry) -> usize {
     let value = codec::encode(entry);
     batch.put_cf(db.family(Family::Log), key(group, entry.log_id.index), &value);
     value.len()
 }
 
-/// So many entries are looked up one by one: that is cheaper than a walk, which begins in all files.
-const FEW: u64 = 8;
+/// Up to this number of entries, point lookups are cheaper than an iterator, which has to seek in every file.
+const MAX_POINT_LOOKUPS: u64 = 8;
 
-/// Reads the entries in `[from, to)`, as far as the log has them, and stops when they have
-/// `bytes_soft` bytes together (after one entry at least). A gap between two entries is damage.
-pub(crate) fn read(db: &Db, group: GroupId, from: u64, to: u64, bytes_soft: usize) -> Result<Vec<Entry>, StoreError> {
+/// Reads the existing entries in `[from, to)`. Stops after the entry that brings their total size to
+/// `soft_limit_bytes`. A gap between entries is reported as corruption.
+pub(crate) fn read(
+    db: &Db,
+    group: GroupId,
+    from: u64,
+    to: u64,
+    soft_limit_bytes: usize,
+) -> Result<Vec<Entry>, StoreError> {
     let mut entries: Vec<Entry> = Vec::new();
     if from >= to {
         return Ok(entries);
     }
     let mut bytes = 0;
-    if to - from <= FEW {
+    if to - from <= MAX_POINT_LOOKUPS {
         for index in from..to {
             let Some(value) = db.get(Family::Log, &key(group, index))? else { break };
             bytes += value.len();
             entries.push(decode(&value)?);
-            if bytes >= bytes_soft || index + 1 == to {
+            if bytes >= soft_limit_bytes || index + 1 == to {
                 return Ok(entries);
             }
         }
-        // One is missing: a walk says whether others are behind it.
+        // An entry is missing. Fall back to an iterator to find any entries after it.
         (entries, bytes) = (Vec::new(), 0);
     }
-    let mut found = db.range(Family::Log, &key(group, from), &key(group, to));
-    found.seek_to_first();
-    while let Some(value) = found.value() {
+    let mut iter = db.range(Family::Log, &key(group, from), &key(group, to));
+    iter.seek_to_first();
+    while let Some(value) = iter.value() {
         let entry = decode(value)?;
         if let Some(before) = entries.last()
             && before.log_id.index + 1 != entry.log_id.index
         {
             let (before, after) = (before.log_id.index, entry.log_id.index);
-            let what = format!("the log of group {group} has a gap between entries {before} and {after}");
-            return Err(db.contradicts(what));
+            let message = format!("the log of group {group} has a gap between entries {before} and {after}");
+            return Err(db.corruption_error(message));
         }
         bytes += value.len();
         entries.push(entry);
-        if bytes >= bytes_soft {
+        if bytes >= soft_limit_bytes {
             return Ok(entries);
         }
-        found.next();
+        iter.next();
     }
-    found.status().map_err(|source| db.read_failed(source))?;
+    iter.status().map_err(|source| db.read_error(source))?;
     Ok(entries)
 }
 
-/// The newest entry.
+/// Returns the last entry in a group's log.
 pub(crate) fn last(db: &Db, group: GroupId) -> Result<Option<Entry>, StoreError> {
-    let mut found = db.range(Family::Log, &key(group, 0), &end(group));
-    found.seek_to_last();
-    let entry = found.value().map(decode).transpose()?;
-    found.status().map_err(|source| db.read_failed(source))?;
+    let mut iter = db.range(Family::Log, &key(group, 0), &end_key(group));
+    iter.seek_to_last();
+    let entry = iter.value().map(decode).transpose()?;
+    iter.status().map_err(|source| db.read_error(source))?;
     Ok(entry)
 }
 

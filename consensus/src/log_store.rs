@@ -1,7 +1,7 @@
-//! Raft's log and vote, on the store that all groups of a process share.
+//! openraft's log and vote storage, on the store that all groups of a process share.
 //!
-//! Everything is written to RocksDB at once, so that it is readable and in order; what must be on
-//! disk before Raft goes on waits for the one thread that syncs for all groups (see `wal_sync`).
+//! Writes go to RocksDB immediately, so they are readable and ordered. Those that must be durable before Raft proceeds
+//! then wait for the shared sync thread (see `wal_sync`).
 
 use std::fmt::Debug;
 use std::io;
@@ -16,15 +16,15 @@ use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{EntryPayload, OptionalSend, RaftLogReader};
 use rocksdb::WriteBatch;
 
-use crate::codec::Stored;
-use crate::config::READ_BYTES_SOFT;
+use crate::codec::StoredValue;
+use crate::config::READ_BYTES_SOFT_LIMIT;
 use crate::db::{Family, Record};
 use crate::error::StoreError;
 use crate::log;
 use crate::raft_types::{Entry, LogId, Types, Vote, membership, position};
 use crate::replica::Replica;
 
-/// The log and the vote of one group. All clones are the same log.
+/// The log and vote of one group. Clones refer to the same log.
 #[derive(Clone)]
 pub(crate) struct LogStore {
     replica: Arc<Replica>,
@@ -37,22 +37,22 @@ impl LogStore {
         Self { replica }
     }
 
-    fn write_record<T: Stored>(&self, record: Record, value: &T) -> Result<(), StoreError> {
+    fn write_record<T: StoredValue>(&self, record: Record, value: &T) -> Result<(), StoreError> {
         let db = self.replica.store.db();
         let mut batch = WriteBatch::default();
         db.put_record(&mut batch, self.replica.group, record, value);
         db.write(batch)
     }
 
-    fn read_record<T: Stored>(&self, record: Record) -> Result<Option<T>, StoreError> {
+    fn read_record<T: StoredValue>(&self, record: Record) -> Result<Option<T>, StoreError> {
         self.replica.store.db().record(self.replica.group, record)
     }
 
-    fn read(&self, from: u64, to: u64, bytes_soft: usize) -> Result<Vec<Entry>, StoreError> {
-        log::read(self.replica.store.db(), self.replica.group, from, to, bytes_soft)
+    fn read(&self, from: u64, to: u64, soft_limit_bytes: usize) -> Result<Vec<Entry>, StoreError> {
+        log::read(self.replica.store.db(), self.replica.group, from, to, soft_limit_bytes)
     }
 
-    fn append_now(&self, entries: impl IntoIterator<Item = Entry>) -> Result<(), StoreError> {
+    fn append_unsynced(&self, entries: impl IntoIterator<Item = Entry>) -> Result<(), StoreError> {
         let Replica { group, store, machine, tail, log_bytes, .. } = &*self.replica;
         store.wal().check()?;
         let mut batch = WriteBatch::default();
@@ -63,8 +63,8 @@ impl LogStore {
             let at = position(&entry.log_id);
             bytes += log::put(store.db(), &mut batch, *group, &entry) as u64;
             match &entry.payload {
-                // The machine knows of the entry before anyone can: the leader sends it on as soon
-                // as it is readable, and readers trust the tail.
+                // Notify the state machine before the entry becomes visible. The leader replicates it as soon as it is
+                // readable, and readers assume that the state machine has seen everything up to the tail.
                 EntryPayload::Normal(command) => machine.appended(at, &command.0),
                 EntryPayload::Membership(new) => memberships.push((at, membership(new))),
                 EntryPayload::Blank => {}
@@ -90,27 +90,27 @@ impl RaftLogReader<Types> for LogStore {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
-        Ok(self.read(start, end, READ_BYTES_SOFT)?)
+        Ok(self.read(start, end, READ_BYTES_SOFT_LIMIT)?)
     }
 
-    /// In portions: what is waiting to be applied may be more than memory holds.
+    /// Reads in batches, because the unapplied entries may not fit in memory.
     async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = Result<Entry, io::Error>> + OptionalSend
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
         let (from, to) = bounds(&range);
-        let portions = stream::unfold((self.clone(), from, true), move |(log, from, first)| async move {
+        let batches = stream::unfold((self.clone(), from, true), move |(log, from, is_first)| async move {
             if from >= to {
                 return None;
             }
             let group = log.replica.group;
-            match log.read(from, to, READ_BYTES_SOFT) {
+            match log.read(from, to, READ_BYTES_SOFT_LIMIT) {
                 Ok(entries) => {
                     let next = entries.last()?.log_id.index + 1;
-                    // The log may begin later than the range, but there is no gap inside.
-                    if !first && entries[0].log_id.index != from {
-                        let what = format!("the log of group {group} has no entry {from}");
-                        let error = log.replica.store.db().contradicts(what);
+                    // The log may start after the start of the range, but must have no gaps.
+                    if !is_first && entries[0].log_id.index != from {
+                        let message = format!("the log of group {group} has no entry {from}");
+                        let error = log.replica.store.db().corruption_error(message);
                         return Some((vec![Err(error.into())], (log, to, false)));
                     }
                     Some((entries.into_iter().map(Ok).collect(), (log, next, false)))
@@ -118,7 +118,7 @@ impl RaftLogReader<Types> for LogStore {
                 Err(error) => Some((vec![Err(error.into())], (log, to, false))),
             }
         });
-        Box::pin(futures::StreamExt::flat_map(portions, |portion: Vec<_>| stream::iter(portion)))
+        Box::pin(futures::StreamExt::flat_map(batches, |batch: Vec<_>| stream::iter(batch)))
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
@@ -145,8 +145,8 @@ impl RaftLogStorage<Types> for LogStore {
         self.replica.store.wal().wait().await
     }
 
-    /// Not synced: an older committed position after a power cut only means that more entries wait
-    /// for the leader's word before they are applied again.
+    /// Not synced. If a power failure leaves an older committed position, some entries just wait for the leader to
+    /// confirm their commit before they are reapplied.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
         Ok(self.write_record(Record::Committed, &committed)?)
     }
@@ -160,7 +160,7 @@ impl RaftLogStorage<Types> for LogStore {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        self.append_now(entries)?;
+        self.append_unsynced(entries)?;
         if dnc_planted::is(Bug::AcknowledgeBeforeSync) {
             callback.io_completed(Ok(()));
             return Ok(());
@@ -172,8 +172,8 @@ impl RaftLogStorage<Types> for LogStore {
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {
         let Replica { group, store, machine, tail, .. } = &*self.replica;
         let from = last_log_id.as_ref().map_or(0, |last| last.index + 1);
-        store.db().delete_range(Family::Log, &log::key(*group, from), &log::end(*group))?;
-        // The tail stops naming the entries before the machine forgets them.
+        store.db().delete_range(Family::Log, &log::key(*group, from), &log::end_key(*group))?;
+        // Move the tail back first, so that it never covers entries that the state machine has dropped.
         tail.truncated(last_log_id.as_ref().map(position));
         machine.truncated(last_log_id.map_or(0, |last| last.index));
         Ok(())
@@ -191,7 +191,7 @@ impl RaftLogStorage<Types> for LogStore {
     }
 }
 
-/// A range of indexes as `[from, to)`.
+/// Converts an index range to `[from, to)`.
 fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
     let from = match range.start_bound() {
         Bound::Included(from) => *from,
@@ -216,7 +216,7 @@ mod tests {
 
     use super::*;
     use crate::raft_types::{Command, log_id};
-    use crate::testing::{Recorder, replica, store};
+    use crate::testing::{RecordingMachine, replica, store};
     use crate::types::LogPosition;
 
     fn at(term: u64, index: u64) -> LogPosition {
@@ -234,18 +234,18 @@ mod tests {
         Entry { log_id: log_id(at(term, index)), payload: EntryPayload::Membership(membership) }
     }
 
-    fn overlay(machine: &Recorder) -> Vec<u64> {
-        machine.seen.lock().overlay.keys().copied().collect()
+    fn unapplied_indexes(machine: &RecordingMachine) -> Vec<u64> {
+        machine.recorded.lock().overlay.keys().copied().collect()
     }
 
-    async fn apply(state_machine: &mut crate::state_machine::StateMachine, entries: Vec<Entry>) {
+    async fn apply(state_machine: &mut crate::machine_adapter::StateMachineAdapter, entries: Vec<Entry>) {
         let entries = entries.into_iter().map(|entry| Ok((entry, None)));
         state_machine.apply(stream::iter(entries)).await.expect("apply");
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn the_overlay_is_what_the_log_has_above_the_applied_position() {
-        let folder = tempfile::tempdir().expect("folder");
+    async fn state_machine_tracks_exactly_the_unapplied_commands() {
+        let dir = tempfile::tempdir().expect("temp dir");
         let entries = vec![
             voters(0, 0, &[1]),
             command(1, 1, "a=1"),
@@ -255,37 +255,37 @@ mod tests {
             command(1, 5, "d=4"),
         ];
         {
-            let store = store(&folder);
-            let machine = Arc::new(Recorder::default());
+            let store = store(&dir);
+            let machine = Arc::new(RecordingMachine::default());
             let (replica, mut log, mut state_machine) = replica(&store, 1, machine.clone());
             log.blocking_append(entries.clone()).await.expect("append");
-            assert_eq!(overlay(&machine), [1, 2, 4, 5]);
+            assert_eq!(unapplied_indexes(&machine), [1, 2, 4, 5]);
             assert_eq!(replica.tail.read().last, Some(at(1, 5)));
             assert_eq!(replica.tail.read().membership_at, Some(at(1, 3)));
             apply(&mut state_machine, entries[..2].to_vec()).await;
-            assert_eq!(overlay(&machine), [2, 4, 5]);
+            assert_eq!(unapplied_indexes(&machine), [2, 4, 5]);
             log.truncate_after(Some(log_id(at(1, 4)))).await.expect("truncate");
-            assert_eq!(overlay(&machine), [2, 4]);
+            assert_eq!(unapplied_indexes(&machine), [2, 4]);
             assert_eq!(replica.tail.read().last, Some(at(1, 4)));
         }
-        let store = store(&folder);
-        let machine = Arc::new(Recorder::default());
+        let store = store(&dir);
+        let machine = Arc::new(RecordingMachine::default());
         let (replica, mut log, _) = replica(&store, 1, machine.clone());
-        assert_eq!(overlay(&machine), [2, 4], "replayed before the group starts");
-        assert_eq!(machine.seen.lock().applied, Some(at(1, 1)));
+        assert_eq!(unapplied_indexes(&machine), [2, 4], "replayed before the group starts");
+        assert_eq!(machine.recorded.lock().applied, Some(at(1, 1)));
         assert_eq!(replica.tail.read().last, Some(at(1, 4)));
         assert_eq!(replica.tail.read().membership_at, Some(at(1, 3)));
         log.truncate_after(Some(log_id(at(1, 2)))).await.expect("truncate");
-        assert_eq!(overlay(&machine), [2]);
+        assert_eq!(unapplied_indexes(&machine), [2]);
         assert_eq!(replica.tail.read().membership_at, Some(at(0, 0)));
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn long_reads_come_in_portions_and_a_gap_is_damage() {
-        let folder = tempfile::tempdir().expect("folder");
-        let store = store(&folder);
-        let (_, mut log, _) = replica(&store, 1, Arc::new(Recorder::default()));
-        let large = "x".repeat(READ_BYTES_SOFT / 2);
+    async fn long_reads_are_batched_and_a_gap_is_an_error() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let store = store(&dir);
+        let (_, mut log, _) = replica(&store, 1, Arc::new(RecordingMachine::default()));
+        let large = "x".repeat(READ_BYTES_SOFT_LIMIT / 2);
         let entries: Vec<_> = (0..9).map(|index| command(1, index, &large)).collect();
         log.blocking_append(entries).await.expect("append");
         assert_eq!(log.limited_get_log_entries(0, 9).await.expect("read").len(), 2);
@@ -302,11 +302,11 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn groups_do_not_see_each_other() {
-        let folder = tempfile::tempdir().expect("folder");
-        let store = store(&folder);
-        let (_, mut one, _) = replica(&store, 1, Arc::new(Recorder::default()));
-        let (_, mut two, _) = replica(&store, 2, Arc::new(Recorder::default()));
+    async fn groups_are_isolated() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let store = store(&dir);
+        let (_, mut one, _) = replica(&store, 1, Arc::new(RecordingMachine::default()));
+        let (_, mut two, _) = replica(&store, 2, Arc::new(RecordingMachine::default()));
         one.blocking_append([command(1, 0, "a=1")]).await.expect("append");
         two.blocking_append([command(1, 0, "b=1"), command(1, 1, "b=2")]).await.expect("append");
         one.save_vote(&Vote::new(3, 1)).await.expect("vote");

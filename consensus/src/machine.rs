@@ -1,4 +1,4 @@
-//! What a replicated state machine is to this crate, and how it writes.
+//! The replicated state machine trait, and the atomic batch through which it writes.
 
 use rocksdb::WriteBatch;
 
@@ -8,136 +8,142 @@ use crate::error::{MachineError, StoreError};
 use crate::keyspace::Keyspace;
 use crate::types::{GroupId, LogPosition};
 
-/// A deterministic state machine: the same commands in the same order make the same state on every
-/// replica. It may look at nothing but the commands and the state.
+/// A deterministic state machine: the same commands in the same order produce the same state on every replica. It must
+/// depend only on the commands and the state.
 ///
-/// The state lives in the [`Keyspace`]; what the machine keeps in memory is rebuilt from it by
-/// [`Self::load`]. Readers on other threads that want an answer as new as the log (an *overlay* of
-/// what is in the log and not applied yet) must read [`Group::tail`] first, then the overlay, then
-/// the state: in any other order an entry can pass between two looks.
+/// The state lives in the [`Keyspace`], from which [`Self::load`] rebuilds any in-memory data. An implementation may
+/// also keep an *overlay* of commands that are in the log but not yet applied. Readers on other threads that need
+/// results as recent as the log must read [`Group::tail`] first, then the overlay, then the state. In any other order,
+/// they could miss an entry that moves between two reads.
 ///
-/// `load`, `apply` and `applied` are called one after another, never at once; so are `appended` and
-/// `truncated`. The two rows run on different tasks, but an entry is appended before it is applied.
-/// None of them may block on this replica's own [`Group`].
+/// `load`, `apply` and `applied` are never called concurrently with each other, and neither are `appended` and
+/// `truncated`. The two sets run on different tasks, but an entry is always appended before it is applied. No method
+/// may block on this replica's own [`Group`].
 ///
-/// An error stops the replica: going on would make it differ from the others.
+/// An error stops the replica, because continuing would make it diverge from the others.
 ///
 /// [`Group`]: crate::Group
 /// [`Group::tail`]: crate::Group::tail
-pub trait Machine: Send + Sync + 'static {
-    /// Rebuilds everything in memory from the state: before the group starts, and after a snapshot
-    /// was installed. `state` replaces the keyspace of any earlier call. Publish both together:
-    /// readers of an earlier keyspace go on reading the earlier state until they let it go.
+pub trait StateMachine: Send + Sync + 'static {
+    /// Rebuilds all in-memory data from `state`, which replaces any earlier keyspace. Called before the group starts
+    /// and after a snapshot is installed. Publish the data and the keyspace together, because readers of an old
+    /// keyspace see the old state until they drop it.
     ///
-    /// Overlays are not touched by this: `appended`, `truncated` and `applied` keep them right.
+    /// This must not change overlays, which `appended`, `truncated` and `applied` maintain.
     fn load(&self, state: &Keyspace) -> Result<(), MachineError>;
 
-    /// Applies one committed command, and answers whoever wrote it. Typically: read `tx.state()`,
-    /// compute, `tx.put(..)`, `tx.commit()?`, then publish in memory. What is collected and not
-    /// committed is committed on return.
+    /// Applies a committed command and returns the reply for its proposer. A typical implementation reads `tx.state()`,
+    /// calls `tx.put(..)` and `tx.commit()?`, and then updates its in-memory data. If it does not commit `tx`, that
+    /// happens on return.
     fn apply(&self, command: &[u8], tx: &mut Transition<'_>) -> Result<Vec<u8>, MachineError>;
 
-    /// The log grew by this command, which may never be committed. Called before the entry can be
-    /// acknowledged to anyone or be named by the tail; and when the group starts, for each entry
-    /// above the applied one, before the group serves.
+    /// Called when a command is appended to the log, before the entry can be acknowledged or appear in the tail. The
+    /// command may never be committed. Also called at startup for each unapplied entry, before the group serves
+    /// requests.
     fn appended(&self, at: LogPosition, command: &[u8]);
 
-    /// All entries above this index left the log: they contradicted the leader's. (A log that loses
-    /// even its entry 0 says 0 too: that entry is the first membership, never a command.)
+    /// Called when the entries after `after_index` are removed because they conflict with the leader's log. The index
+    /// is also 0 if entry 0 is removed, since that entry is the initial membership and never a command.
     fn truncated(&self, after_index: u64);
 
-    /// Everything up to `at` is applied and visible, so overlays may drop it. Called after every
-    /// entry, blank ones and memberships included, and after every `load`.
+    /// Called when all entries up to `at` are applied and visible, so overlays may drop them. This happens after every
+    /// entry, including blank and membership entries, and after every `load`.
     fn applied(&self, at: LogPosition);
 }
 
-/// One committed command on its way into the state. Writes are collected, and become one with the
-/// applied position when they are committed: after a crash either both are there or neither.
+/// The writes of one committed command. They are buffered and then committed atomically with the applied position, so a
+/// crash preserves either both or neither.
 pub struct Transition<'a> {
     group: GroupId,
     at: LogPosition,
     state: &'a Keyspace,
     batch: WriteBatch,
-    /// The record that names `at` as applied: key and value.
-    applied: ([u8; 9], Vec<u8>),
+    /// The key and value of the record that marks `at` as applied.
+    applied_record: ([u8; 9], Vec<u8>),
     committed: bool,
-    refused: Option<String>,
+    error: Option<String>,
 }
 
 // === impl Transition ===
 
 impl<'a> Transition<'a> {
-    pub(crate) fn new(group: GroupId, at: LogPosition, state: &'a Keyspace, applied: ([u8; 9], Vec<u8>)) -> Self {
-        Self { group, at, state, batch: WriteBatch::default(), applied, committed: false, refused: None }
+    pub(crate) fn new(
+        group: GroupId,
+        at: LogPosition,
+        state: &'a Keyspace,
+        applied_record: ([u8; 9], Vec<u8>),
+    ) -> Self {
+        Self { group, at, state, batch: WriteBatch::default(), applied_record, committed: false, error: None }
     }
 
-    /// The group.
+    /// The group that the command belongs to.
     pub fn group(&self) -> GroupId {
         self.group
     }
 
-    /// Where the command is in the log.
+    /// The command's log position.
     pub fn at(&self) -> LogPosition {
         self.at
     }
 
-    /// The state before this command, and after it once it is committed.
+    /// The group's state. It reflects this command's writes only after [`Self::commit`].
     pub fn state(&self) -> &Keyspace {
         self.state
     }
 
-    /// Sets a key. Key and value together may have [`PAIR_BYTES_MAX`] bytes.
+    /// Sets a key. The commit fails if the key and value together exceed [`PAIR_BYTES_MAX`].
     pub fn put(&mut self, key: &[u8], value: &[u8]) {
-        if self.admits() && key.len() + value.len() > PAIR_BYTES_MAX {
+        if self.check_writable() && key.len() + value.len() > PAIR_BYTES_MAX {
             let bytes = key.len() + value.len();
-            self.refused = Some(format!("a key-value pair of {bytes} bytes exceeds the limit of {PAIR_BYTES_MAX}"));
+            self.error = Some(format!("a key-value pair of {bytes} bytes exceeds the limit of {PAIR_BYTES_MAX}"));
         }
         self.batch.put_cf(self.state.db().family(Family::Data), self.state.full_key(key), value);
     }
 
-    /// Deletes a key, if it is there.
+    /// Deletes a key if it exists.
     pub fn delete(&mut self, key: &[u8]) {
-        self.admits();
+        self.check_writable();
         self.batch.delete_cf(self.state.db().family(Family::Data), self.state.full_key(key));
     }
 
-    /// Deletes the keys from `from` up to and without `to`.
+    /// Deletes the keys in `[from, to)`.
     pub fn delete_range(&mut self, from: &[u8], to: &[u8]) {
-        self.admits();
+        self.check_writable();
         if from < to {
             let family = self.state.db().family(Family::Data);
             self.batch.delete_range_cf(family, self.state.full_key(from), self.state.full_key(to));
         }
     }
 
-    /// Makes the collected writes and the applied position visible, as one. Once is enough: there
-    /// can be no writes after it.
+    /// Atomically publishes the buffered writes and the applied position. A second call does nothing, and writing after
+    /// the commit is an error.
     pub fn commit(&mut self) -> Result<(), MachineError> {
-        if let Some(reason) = &self.refused {
+        if let Some(reason) = &self.error {
             return Err(MachineError::new(reason.clone()));
         }
         if self.committed {
             return Ok(());
         }
         let mut batch = std::mem::take(&mut self.batch);
-        let (key, value) = &self.applied;
+        let (key, value) = &self.applied_record;
         batch.put_cf(self.state.db().family(Family::State), key, value);
         self.state.db().write(batch)?;
         self.committed = true;
         Ok(())
     }
 
-    /// Adds the record of a membership to what is committed.
+    /// Adds a membership record to the batch.
     pub(crate) fn put_membership(&mut self, key: [u8; 9], value: &[u8]) {
         self.batch.put_cf(self.state.db().family(Family::State), key, value);
     }
 
-    /// Writes after the commit could be lost alone in a crash, so they are an error.
-    fn admits(&mut self) -> bool {
-        if self.committed && self.refused.is_none() {
-            self.refused = Some("the state machine wrote after it had committed".to_owned());
+    /// Flags a write after the commit as an error, because a crash could lose it separately from the rest. Returns
+    /// `false` if the transition has an error.
+    fn check_writable(&mut self) -> bool {
+        if self.committed && self.error.is_none() {
+            self.error = Some("the state machine wrote after it had committed".to_owned());
         }
-        self.refused.is_none()
+        self.error.is_none()
     }
 }
 
@@ -157,10 +163,10 @@ mod tests {
     use crate::keyspace::Epochs;
 
     fn open() -> (tempfile::TempDir, Arc<Db>, Keyspace) {
-        let folder = tempfile::tempdir().expect("folder");
-        let db = Arc::new(Db::open(folder.path(), &StoreOptions::default()).expect("open"));
+        let dir = tempfile::tempdir().expect("temp dir");
+        let db = Arc::new(Db::open(dir.path(), &StoreOptions::default()).expect("open"));
         let state = Epochs::new(db.clone()).open(GroupId(1), 0).expect("open the epoch");
-        (folder, db, state)
+        (dir, db, state)
     }
 
     fn transition(state: &Keyspace) -> Transition<'_> {
@@ -174,7 +180,7 @@ mod tests {
 
     #[test]
     fn writes_and_position_become_visible_together() {
-        let (_folder, db, state) = open();
+        let (_dir, db, state) = open();
         let mut tx = transition(&state);
         tx.put(b"a", b"1");
         tx.put(b"b", b"1");
@@ -193,8 +199,8 @@ mod tests {
     }
 
     #[test]
-    fn a_write_after_the_commit_is_an_error() {
-        let (_folder, _db, state) = open();
+    fn write_after_commit_is_an_error() {
+        let (_dir, _db, state) = open();
         let mut tx = transition(&state);
         tx.commit().expect("commit");
         tx.put(b"a", b"1");
@@ -203,8 +209,8 @@ mod tests {
     }
 
     #[test]
-    fn a_pair_that_no_snapshot_could_carry_is_an_error() {
-        let (_folder, db, state) = open();
+    fn oversized_key_value_pair_is_an_error() {
+        let (_dir, db, state) = open();
         let mut tx = transition(&state);
         tx.put(b"a", &vec![0; PAIR_BYTES_MAX]);
         assert!(tx.commit().is_err());

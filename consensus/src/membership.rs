@@ -1,5 +1,4 @@
-//! Changing who belongs to a group: one change at a time, each with the membership that it is
-//! meant for.
+//! Membership changes. They run one at a time, and each is conditional on the membership that the caller last saw.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,33 +14,34 @@ use crate::types::{LogPosition, NodeId};
 /// A change of a group's membership.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MembershipChange {
-    /// A new replica that receives the log and has no vote. It must run already.
+    /// Adds a non-voting replica, which must already be running.
     AddLearner(NodeId),
-    /// A replica without a vote leaves. It is not told: stop it.
+    /// Removes a non-voting replica. It is not notified, so the caller must stop it.
     RemoveLearner(NodeId),
-    /// These replicas vote from now on; each of them must be a voter or a learner. Who is not among
-    /// them leaves, and is not told. Goes through a joint membership when several voters change.
+    /// Replaces the voters. Each new voter must already be a voter or learner. Voters that are left out are removed
+    /// without being notified. Uses joint consensus when several voters change.
     SetVoters(BTreeSet<NodeId>),
-    /// Finishes a change that got stuck in its joint membership, because whoever made it died.
+    /// Completes a change that is stuck in a joint membership because its initiator crashed.
     FinishJoint,
 }
 
 impl Group {
-    /// Changes the membership, if the newest one is still that at `expected` (see
-    /// [`Tail::membership_at`]), and returns where the new one is once it is committed.
+    /// Changes the membership if the latest one is still at `expected` (see [`Tail::membership_at`]). Returns the new
+    /// membership's log position once it is committed.
     ///
-    /// After `limit` the outcome is unknown, and the change goes on; look at the tail.
+    /// After `timeout` the outcome is unknown, and the change continues in the background. Check the log tail for the
+    /// result.
     ///
     /// [`Tail::membership_at`]: crate::Tail::membership_at
     pub async fn change_membership(
         &self,
         change: MembershipChange,
         expected: Option<LogPosition>,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<LogPosition, GroupError> {
         if matches!(change, MembershipChange::AddLearner(_))
             && self.is_leader()
-            && let Err(error) = self.shed_log(limit / 2).await
+            && let Err(error) = self.compact_replicated(timeout / 2).await
         {
             tracing::debug!(
                 group = %self.id(),
@@ -51,14 +51,14 @@ impl Group {
         }
         let raft = self.raft().clone();
         let precondition = Precondition::LastMembershipLogId { last_membership_log_id: expected.map(log_id) };
-        // The library drives the second half of a joint change from the caller's future, so it runs
-        // where a caller that goes away does not stop it.
+        // openraft drives the second step of a joint change from this future, so spawn it to survive cancellation of
+        // the caller.
         let changed = self
             .runtime()
-            .spawn(async move { raft.change_membership_if(members(change), false, [precondition]).await });
-        let changed = tokio::time::timeout(limit, changed)
+            .spawn(async move { raft.change_membership_if(to_raft_change(change), false, [precondition]).await });
+        let changed = tokio::time::timeout(timeout, changed)
             .await
-            .map_err(|_| GroupError::Unknown(format!("no quorum within {limit:?}")))?
+            .map_err(|_| GroupError::Unknown(format!("no quorum within {timeout:?}")))?
             .map_err(|_| GroupError::Stopped)?;
         match changed {
             Ok(response) => Ok(position(&response.log_id)),
@@ -72,14 +72,14 @@ impl Group {
                 found: actual.as_ref().map(position),
             }),
             Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(error))) => {
-                Err(GroupError::Refused(error.to_string()))
+                Err(GroupError::Rejected(error.to_string()))
             }
             Err(error) => Err(GroupError::Unknown(error.to_string())),
         }
     }
 }
 
-fn members(change: MembershipChange) -> ChangeMembers<NodeId, EmptyNode> {
+fn to_raft_change(change: MembershipChange) -> ChangeMembers<NodeId, EmptyNode> {
     match change {
         MembershipChange::AddLearner(node) => ChangeMembers::AddNodes(BTreeMap::from([(node, EmptyNode {})])),
         MembershipChange::RemoveLearner(node) => ChangeMembers::RemoveNodes(BTreeSet::from([node])),

@@ -1,43 +1,43 @@
-//! How much memory this process may use.
+//! Determines the memory limit of this process.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Where Linux shows control groups.
-const GROUPS: &str = "/sys/fs/cgroup";
+const CGROUP_ROOT: &str = "/sys/fs/cgroup";
 
-/// The least of what the machine has, and what the process's control group and those around it may use. None where that is
-/// not told as Linux tells it.
+/// Returns the smallest of the machine's memory and the limits of the process's cgroup and its ancestors, in bytes.
+/// Returns `None` without a Linux-style `/proc/meminfo`.
 pub fn limit() -> Option<u64> {
     let text = fs::read_to_string("/proc/meminfo").ok()?;
     let total = text.lines().find_map(|line| line.strip_prefix("MemTotal:")?.trim().strip_suffix("kB"))?;
-    let machine = total.trim().parse::<u64>().ok()?.checked_mul(1_024)?;
-    let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    // Of a group without a limit the second version says `max`, and the first a number beyond any memory.
-    let limits = files(&groups, Path::new(GROUPS)).into_iter().filter_map(|file| read(&file));
-    Some(limits.fold(machine, u64::min))
+    let physical = total.trim().parse::<u64>().ok()?.checked_mul(1_024)?;
+    let cgroups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    // For an unlimited cgroup, v2 reports `max`, and v1 reports a number larger than any real memory.
+    let limits = limit_files(&cgroups, Path::new(CGROUP_ROOT)).into_iter().filter_map(|file| read_limit(&file));
+    Some(limits.fold(physical, u64::min))
 }
 
-fn read(file: &Path) -> Option<u64> {
+fn read_limit(file: &Path) -> Option<u64> {
     fs::read_to_string(file).ok()?.trim().parse().ok()
 }
 
-/// Where the limits of a process stand that is in these groups: a line for each hierarchy, `0::/a/b` in the second version and
-/// `4:memory:/a/b` in the first. In a container the path may be that of the machine outside, and the limit stands at the top.
-fn files(groups: &str, root: &Path) -> Vec<PathBuf> {
+/// Returns the memory limit files of the given cgroups and their ancestors. `cgroups` has one line per hierarchy:
+/// `0::/a/b` for v2, and `4:memory:/a/b` for v1. In a container, the path may be the host's while the limit is at the
+/// root.
+fn limit_files(cgroups: &str, root: &Path) -> Vec<PathBuf> {
     let mut files = Vec::new();
-    for line in groups.lines() {
+    for line in cgroups.lines() {
         let mut parts = line.splitn(3, ':').skip(1);
-        let (folder, name) = match parts.next() {
+        let (dir, name) = match parts.next() {
             Some("") => (root.to_owned(), "memory.max"),
-            Some(kinds) if kinds.split(',').any(|kind| kind == "memory") => {
+            Some(controllers) if controllers.split(',').any(|controller| controller == "memory") => {
                 (root.join("memory"), "memory.limit_in_bytes")
             }
             _ => continue,
         };
         let path = Path::new(parts.next().unwrap_or("/"));
-        let around = path.ancestors().map(|group| folder.join(group.strip_prefix("/").unwrap_or(group)).join(name));
-        files.extend(around);
+        let ancestors = path.ancestors().map(|cgroup| dir.join(cgroup.strip_prefix("/").unwrap_or(cgroup)).join(name));
+        files.extend(ancestors);
     }
     files
 }
@@ -47,9 +47,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_limits_of_a_process_are_those_of_its_group_and_all_around_it() {
-        let names = |groups| -> Vec<String> {
-            files(groups, Path::new("/g")).iter().map(|file| file.display().to_string()).collect()
+    fn limit_files_cover_the_cgroup_and_its_ancestors() {
+        let names = |cgroups| -> Vec<String> {
+            limit_files(cgroups, Path::new("/g")).iter().map(|file| file.display().to_string()).collect()
         };
         assert_eq!(
             names("0::/system.slice/dnc.service\n"),
@@ -68,8 +68,8 @@ mod tests {
     }
 
     #[test]
-    fn a_process_may_use_no_more_than_the_machine_has() {
-        let limit = limit().expect("told on Linux");
+    fn limit_is_in_a_plausible_range() {
+        let limit = limit().expect("available on Linux");
         assert!((1 << 20..1 << 50).contains(&limit), "{limit}");
     }
 }

@@ -1,7 +1,7 @@
-//! The Raft library's types as messages of ours, and back.
+//! Conversions between openraft's types and our protobuf messages.
 //!
-//! This is the only place that knows both. What the library calls its fields, and in which order it has them, ends here; a
-//! field that it gains is either of no use to a peer or becomes one more field of a message.
+//! Only this module knows both, so the names and order of openraft's fields do not affect the wire format. If openraft
+//! gains a field that peers need, add a field to the message.
 
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, StreamAppendResult,
@@ -13,31 +13,31 @@ use crate::raft_types::{log_id, position};
 use crate::types::LogPosition;
 use crate::wire;
 
-/// A message does not say what it cannot do without: its sender is broken, or of another release.
+/// A message lacks a required field, because its sender is faulty or runs a different release.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("{message} is missing {what}")]
 pub struct MissingField {
-    /// The message.
+    /// A description of the message.
     pub message: &'static str,
-    /// What it should say.
+    /// A description of the missing field.
     pub what: &'static str,
 }
 
-/// What a message must say.
+/// Converts a required field, or fails if it is absent.
 pub(crate) fn required<M, T: From<M>>(
     field: Option<M>,
     message: &'static str,
-    what: &'static str,
+    field_name: &'static str,
 ) -> Result<T, MissingField> {
-    field.map(T::from).ok_or(MissingField { message, what })
+    field.map(T::from).ok_or(MissingField { message, what: field_name })
 }
 
-/// What a message may leave out.
+/// Converts an optional field.
 fn optional<M, T: From<M>>(field: Option<M>) -> Option<T> {
     field.map(T::from)
 }
 
-// === what logs are made of ===
+// === log entries and their parts ===
 
 impl From<LogPosition> for wire::LogPosition {
     fn from(LogPosition { term, index }: LogPosition) -> Self {
@@ -101,9 +101,9 @@ impl From<&StoredMembership> for wire::PlacedMembership {
 impl TryFrom<wire::PlacedMembership> for StoredMembership {
     type Error = MissingField;
 
-    fn try_from(placed: wire::PlacedMembership) -> Result<Self, MissingField> {
-        let membership = required(placed.membership, "a stored membership", "the membership")?;
-        Ok(Self::new(optional(placed.at), membership))
+    fn try_from(message: wire::PlacedMembership) -> Result<Self, MissingField> {
+        let membership = required(message.membership, "a stored membership", "the membership")?;
+        Ok(Self::new(optional(message.at), membership))
     }
 }
 
@@ -118,8 +118,8 @@ impl From<Entry> for wire::Entry {
     }
 }
 
-/// The entry of a message.
-pub(crate) fn entry(message: wire::Entry) -> Result<Entry, MissingField> {
+/// Converts a protobuf entry to an openraft entry.
+pub(crate) fn entry_from_proto(message: wire::Entry) -> Result<Entry, MissingField> {
     const ENTRY: &str = "a log entry";
     let payload = match message.payload {
         Some(wire::entry::Payload::Blank(_)) => Payload::Blank,
@@ -150,7 +150,7 @@ impl TryFrom<wire::AppendRequest> for AppendEntriesRequest<Types> {
         Ok(Self {
             vote: required(request.vote, "an append request", "the leader's vote")?,
             prev_log_id: optional(request.previous),
-            entries: request.entries.into_iter().map(entry).collect::<Result<_, _>>()?,
+            entries: request.entries.into_iter().map(entry_from_proto).collect::<Result<_, _>>()?,
             leader_commit: optional(request.committed),
         })
     }
@@ -159,12 +159,12 @@ impl TryFrom<wire::AppendRequest> for AppendEntriesRequest<Types> {
 impl From<StreamAppendResult<Types>> for wire::AppendResponse {
     fn from(result: StreamAppendResult<Types>) -> Self {
         use wire::append_response::Answer;
-        let answer = match result {
+        let outcome = match result {
             Ok(upto) => Answer::Accepted(wire::Accepted { upto: optional(upto) }),
             Err(StreamAppendError::Conflict(at)) => Answer::Conflict(at.into()),
             Err(StreamAppendError::HigherVote(vote)) => Answer::HigherVote(vote.into()),
         };
-        Self { answer: Some(answer) }
+        Self { answer: Some(outcome) }
     }
 }
 
@@ -182,7 +182,7 @@ impl TryFrom<wire::AppendResponse> for StreamAppendResult<Types> {
     }
 }
 
-/// Without its entries: a heartbeat has none.
+/// Omits the entries, because a heartbeat has none.
 impl From<AppendEntriesRequest<Types>> for wire::HeartbeatRequest {
     fn from(request: AppendEntriesRequest<Types>) -> Self {
         Self {
@@ -209,15 +209,15 @@ impl TryFrom<wire::HeartbeatRequest> for AppendEntriesRequest<Types> {
 impl From<AppendEntriesResponse<Types>> for wire::HeartbeatResponse {
     fn from(response: AppendEntriesResponse<Types>) -> Self {
         use wire::heartbeat_response::Answer;
-        let answer = match response {
-            // Where there are no entries, a part of them is all.
+        let outcome = match response {
+            // A heartbeat has no entries, so partial success is the same as success.
             AppendEntriesResponse::Success | AppendEntriesResponse::PartialSuccess(_) => {
                 Answer::Agreed(wire::Agreed {})
             }
             AppendEntriesResponse::Conflict => Answer::Conflict(wire::Conflict {}),
             AppendEntriesResponse::HigherVote(vote) => Answer::HigherVote(vote.into()),
         };
-        Self { answer: Some(answer) }
+        Self { answer: Some(outcome) }
     }
 }
 
@@ -299,7 +299,7 @@ impl TryFrom<wire::TransferLeaderRequest> for TransferLeaderRequest<Types> {
 impl From<TransferLeaderResponse<Types>> for wire::TransferLeaderResponse {
     fn from(response: TransferLeaderResponse<Types>) -> Self {
         use wire::transfer_leader_response::Answer;
-        let answer = match response {
+        let outcome = match response {
             Ok(()) => Answer::Standing(wire::Standing {}),
             Err(TransferLeaderError::VoteChanged { expected, actual }) => {
                 Answer::VoteChanged(wire::VoteChanged { expected: Some(expected.into()), actual: Some(actual.into()) })
@@ -308,7 +308,7 @@ impl From<TransferLeaderResponse<Types>> for wire::TransferLeaderResponse {
                 Answer::LogBehind(wire::LogBehind { expected: optional(expected), actual: optional(actual) })
             }
         };
-        Self { answer: Some(answer) }
+        Self { answer: Some(outcome) }
     }
 }
 
@@ -317,18 +317,18 @@ impl TryFrom<wire::TransferLeaderResponse> for TransferLeaderResponse<Types> {
 
     fn try_from(response: wire::TransferLeaderResponse) -> Result<Self, MissingField> {
         use wire::transfer_leader_response::Answer;
-        const ANSWER: &str = "a leadership transfer response";
+        const RESPONSE: &str = "a leadership transfer response";
         match response.answer {
             Some(Answer::Standing(_)) => Ok(Ok(())),
             Some(Answer::VoteChanged(votes)) => Ok(Err(TransferLeaderError::VoteChanged {
-                expected: required(votes.expected, ANSWER, "the expected vote")?,
-                actual: required(votes.actual, ANSWER, "the actual vote")?,
+                expected: required(votes.expected, RESPONSE, "the expected vote")?,
+                actual: required(votes.actual, RESPONSE, "the actual vote")?,
             })),
-            Some(Answer::LogBehind(ends)) => Ok(Err(TransferLeaderError::LogNotFlushed {
-                expected: optional(ends.expected),
-                actual: optional(ends.actual),
+            Some(Answer::LogBehind(positions)) => Ok(Err(TransferLeaderError::LogNotFlushed {
+                expected: optional(positions.expected),
+                actual: optional(positions.actual),
             })),
-            None => Err(MissingField { message: ANSWER, what: "its result" }),
+            None => Err(MissingField { message: RESPONSE, what: "its result" }),
         }
     }
 }
@@ -377,11 +377,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_release_0_1_sent_is_refused_and_never_taken_for_something_else() {
-        // A vote for node 1 in term 7, as it stood in field 1.
+    fn release_0_1_messages_are_rejected_not_misread() {
+        // A vote for node 1 in term 7, as release 0.1 encoded it in field 1.
         let sent = [0x0a, 7, 1, 7, 1, 1, 0, 0, 0];
         let vote = VoteRequest::try_from(wire::VoteRequest::decode(&sent[..]).expect("a message"));
-        assert_eq!(vote.expect_err("refused").to_string(), "a vote request is missing the candidate's vote");
+        assert_eq!(vote.expect_err("should be rejected").to_string(), "a vote request is missing the candidate's vote");
         assert!(AppendEntriesRequest::try_from(wire::AppendRequest::decode(&sent[..]).expect("a message")).is_err());
         assert!(AppendEntriesRequest::try_from(wire::HeartbeatRequest::decode(&sent[..]).expect("a message")).is_err());
         let transfer = wire::TransferLeaderRequest::decode(&sent[..]).expect("a message");

@@ -1,5 +1,5 @@
-//! What a store says of its process, read without opening it: no file in its folder is written, and whoever has it open does
-//! not notice.
+//! Reads a store's process-local values in read-only mode. This writes no files and does not disturb a process that has
+//! the store open.
 
 use std::path::Path;
 
@@ -10,12 +10,12 @@ use crate::error::StoreError;
 use crate::store::Store;
 
 impl Store {
-    /// The values of these keys as [`Self::local_get`] would give them. Takes as long as reading the write-ahead log. Blocks.
-    pub fn peek<const N: usize>(folder: &Path, keys: [&[u8]; N]) -> Result<[Option<Vec<u8>>; N], StoreError> {
-        let failed = |source| StoreError::Open { path: folder.to_owned(), source };
+    /// Returns the values that [`Self::local_get`] would return for `keys`. Blocks while it reads the write-ahead log.
+    pub fn peek<const N: usize>(dir: &Path, keys: [&[u8]; N]) -> Result<[Option<Vec<u8>>; N], StoreError> {
+        let open_error = |source| StoreError::Open { path: dir.to_owned(), source };
         let local = Family::Local.name();
-        let db = DB::open_cf_for_read_only(&Options::default(), folder, [local], false).map_err(failed)?;
-        let family = db.cf_handle(local).expect("opening gave every family that was asked for");
+        let db = DB::open_cf_for_read_only(&Options::default(), dir, [local], false).map_err(open_error)?;
+        let family = db.cf_handle(local).expect("the database was opened with this family");
         let mut values = [const { None }; N];
         for (key, value) in keys.iter().zip(&mut values) {
             *value = db.get_cf(family, key).map_err(StoreError::Read)?;
@@ -32,23 +32,23 @@ mod tests {
     use super::*;
     use crate::config::StoreOptions;
 
-    fn files(folder: &Path) -> BTreeMap<String, Vec<u8>> {
-        let entries = fs::read_dir(folder).expect("listed").map(|entry| entry.expect("entry"));
+    fn files(dir: &Path) -> BTreeMap<String, Vec<u8>> {
+        let entries = fs::read_dir(dir).expect("list files").map(|entry| entry.expect("entry"));
         entries
             .map(|entry| (entry.file_name().to_string_lossy().into_owned(), fs::read(entry.path()).expect("read")))
             .collect()
     }
 
     #[test]
-    fn a_peek_finds_what_was_written_and_changes_no_file() {
-        let folder = tempfile::tempdir().expect("folder");
-        let store = Store::open(folder.path(), StoreOptions::default()).expect("open");
+    fn peek_reads_values_without_modifying_files() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let store = Store::open(dir.path(), StoreOptions::default()).expect("open");
         store.local_put_sync(b"id", b"7").expect("put");
-        let peek = || Store::peek(folder.path(), [b"id", b"no"]).expect("peek");
+        let peek = || Store::peek(dir.path(), [b"id", b"no"]).expect("peek");
         assert_eq!(peek(), [Some(b"7".to_vec()), None], "while it is open");
         drop(store);
-        let before = files(folder.path());
+        let before = files(dir.path());
         assert_eq!(peek(), [Some(b"7".to_vec()), None]);
-        assert_eq!(files(folder.path()), before);
+        assert_eq!(files(dir.path()), before);
     }
 }

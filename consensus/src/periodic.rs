@@ -1,28 +1,28 @@
-//! A thread of the store that looks after something now and then.
+//! A background thread for periodic store maintenance.
 
 use std::io;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-/// The thread. Dropping it has it look once more, and waits for that.
-pub(crate) struct Periodic {
+/// A handle to the thread. Dropping it runs the task one last time and waits for it to finish.
+pub(crate) struct PeriodicThread {
     stop: Option<mpsc::SyncSender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
-impl Periodic {
-    /// Calls `look` after each `interval`, and once more at the end: then it is given `true`.
+impl PeriodicThread {
+    /// Calls `task(false)` after each `interval`, and `task(true)` once at shutdown.
     pub(crate) fn start(
         name: &str,
         interval: Duration,
-        mut look: impl FnMut(bool) + Send + 'static,
+        mut task: impl FnMut(bool) + Send + 'static,
     ) -> io::Result<Self> {
         let (stop, stopped) = mpsc::sync_channel::<()>(0);
         let run = move || loop {
-            let at_the_end = stopped.recv_timeout(interval) != Err(RecvTimeoutError::Timeout);
-            look(at_the_end);
-            if at_the_end {
+            let is_final = stopped.recv_timeout(interval) != Err(RecvTimeoutError::Timeout);
+            task(is_final);
+            if is_final {
                 return;
             }
         };
@@ -31,7 +31,7 @@ impl Periodic {
     }
 }
 
-impl Drop for Periodic {
+impl Drop for PeriodicThread {
     fn drop(&mut self) {
         drop(self.stop.take());
         if let Some(thread) = self.thread.take()

@@ -1,5 +1,6 @@
-//! The Raft library's types as this crate uses them, and the way to and from our own.
-//! Nothing of this module leaves the crate, not even what is `pub` because the generated messages are.
+//! The openraft type configuration, and conversions to and from this crate's types.
+//!
+//! Nothing here is exported. Some items are `pub` only because the generated messages are.
 
 use std::fmt;
 use std::sync::Arc;
@@ -13,15 +14,15 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::types::{LogPosition, Membership, NodeId};
 
-/// The one type configuration, for all groups.
+/// The openraft type configuration for all groups.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Types;
 
-/// A command as the machine's caller wrote it. All clones share its bytes.
+/// An opaque state machine command. Clones share the bytes.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Command(pub Bytes);
 
-/// What the machine answered.
+/// The state machine's reply to a command.
 #[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Reply(pub Vec<u8>);
 
@@ -33,21 +34,21 @@ pub(crate) type Vote = VoteOf<Types>;
 pub(crate) type StoredMembership = StoredMembershipOf<Types>;
 pub(crate) type SnapshotMeta = SnapshotMetaOf<Types>;
 pub(crate) type Snapshot = SnapshotOf<Types, crate::snapshot::SnapshotData>;
-pub(crate) type Raft = openraft::Raft<Types, crate::state_machine::StateMachine>;
+pub(crate) type Raft = openraft::Raft<Types, crate::machine_adapter::StateMachineAdapter>;
 
 impl RaftTypeConfig for Types {
     type D = Command;
     type R = Reply;
     type NodeId = NodeId;
-    // Addresses are not part of the membership: `Peers` knows them.
+    // Addresses are not part of the membership. `Peers` resolves them.
     type Node = EmptyNode;
     type Term = u64;
-    // One leader per term at most, so that (term, index) names an entry.
+    // At most one leader per term, so that (term, index) identifies an entry.
     type LeaderId = openraft::impls::leader_id_std::LeaderId<u64, NodeId>;
     type Vote = openraft::Vote<Self::LeaderId>;
     type Payload = Payload;
     type Entry = openraft::Entry<<Self::LeaderId as RaftLeaderId>::Committed, Payload>;
-    // The library deprecates this path only because its runtime has a crate of its own now.
+    // openraft deprecates this path only because the runtime has moved to its own crate.
     #[allow(deprecated)]
     type AsyncRuntime = openraft::impls::TokioRuntime;
     type Responder<T>
@@ -61,24 +62,24 @@ impl RaftTypeConfig for Types {
     type ErrorSource = BoxedErrorSource;
 }
 
-/// Our position of a log id.
+/// Converts an openraft log ID to a [`LogPosition`].
 pub(crate) fn position(log_id: &LogId) -> LogPosition {
     LogPosition { term: log_id.leader_id.term, index: log_id.index }
 }
 
-/// The log id of our position.
+/// Converts a [`LogPosition`] to an openraft log ID.
 pub(crate) fn log_id(at: LogPosition) -> LogId {
     LogId::new(CommittedLeaderIdOf::<Types>::from(at.term), at.index)
 }
 
-/// Our membership of the library's.
-pub(crate) fn membership(of: &RaftMembership) -> Arc<Membership> {
-    Arc::new(Membership { configs: of.get_joint_config().clone(), learners: of.learner_ids().collect() })
+/// Converts an openraft membership to a [`Membership`].
+pub(crate) fn membership(source: &RaftMembership) -> Arc<Membership> {
+    Arc::new(Membership { configs: source.get_joint_config().clone(), learners: source.learner_ids().collect() })
 }
 
 // === impl Command, Reply ===
 
-// The library's serde feature asks for these. Nothing is stored or sent by them.
+// Required by openraft's `serde` feature, but never used for storage or transport.
 
 impl Serialize for Command {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -92,9 +93,9 @@ impl<'de> Deserialize<'de> for Command {
     }
 }
 
-macro_rules! shown_by_size {
+macro_rules! impl_redacted_fmt {
     ($($name:ident),*) => {$(
-        // It may hold personal data, so only its size is ever printed.
+        // The bytes may contain personal data, so only their length is printed.
         impl fmt::Debug for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 write!(f, "{} bytes", self.0.len())
@@ -109,4 +110,4 @@ macro_rules! shown_by_size {
     )*};
 }
 
-shown_by_size!(Command, Reply);
+impl_redacted_fmt!(Command, Reply);

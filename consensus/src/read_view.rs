@@ -1,4 +1,4 @@
-//! The state of a group as it is at one moment, for who reads several parts of it that must fit together.
+//! A point-in-time view of a group's state, for reads of several keys that must be consistent with each other.
 
 use std::ops::ControlFlow;
 
@@ -8,7 +8,7 @@ use crate::db::{Family, range_options};
 use crate::error::StoreError;
 use crate::keyspace::{Keyspace, for_each};
 
-/// Reads a [`Keyspace`] as it was when this was made, whatever is written meanwhile.
+/// A snapshot of a [`Keyspace`] that does not see later writes.
 pub struct ReadView<'a> {
     state: &'a Keyspace,
     snapshot: Snapshot<'a>,
@@ -17,7 +17,7 @@ pub struct ReadView<'a> {
 // === impl Keyspace ===
 
 impl Keyspace {
-    /// The state as it is now.
+    /// Returns a consistent view of the current state.
     pub fn read_view(&self) -> ReadView<'_> {
         ReadView { state: self, snapshot: self.db().raw().snapshot() }
     }
@@ -29,8 +29,8 @@ impl ReadView<'_> {
     /// The value of a key.
     pub fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         let db = self.state.db();
-        let found = self.snapshot.get_cf(db.family(Family::Data), self.state.full_key(key));
-        found.map_err(|source| db.read_failed(source))
+        let result = self.snapshot.get_cf(db.family(Family::Data), self.state.full_key(key));
+        result.map_err(|source| db.read_error(source))
     }
 
     /// Calls `f` as [`Keyspace::scan_from`] does.
@@ -60,9 +60,9 @@ mod tests {
     use crate::types::GroupId;
 
     #[test]
-    fn what_is_written_later_is_not_seen() {
-        let folder = tempfile::tempdir().expect("folder");
-        let db = Arc::new(Db::open(folder.path(), &StoreOptions::default()).expect("open"));
+    fn later_writes_are_not_visible() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let db = Arc::new(Db::open(dir.path(), &StoreOptions::default()).expect("open"));
         let state = Epochs::new(db.clone()).open(GroupId(1), 0).expect("open the epoch");
         let write = |change: &dyn Fn(&mut WriteBatch)| {
             let mut batch = WriteBatch::default();
@@ -77,12 +77,12 @@ mod tests {
             batch.put_cf(family, state.full_key(b"a3"), b"after");
         });
         assert_eq!(view.get(b"a1").expect("get").as_deref(), Some(b"before".as_slice()));
-        let mut seen = Vec::new();
+        let mut keys = Vec::new();
         let collect = |key: &[u8], _: &[u8]| {
-            seen.push(key.to_vec());
+            keys.push(key.to_vec());
             ControlFlow::Continue(())
         };
         view.scan_from(b"a", b"a", collect).expect("scan");
-        assert_eq!(seen, [b"a1", b"a2"]);
+        assert_eq!(keys, [b"a1", b"a2"]);
     }
 }

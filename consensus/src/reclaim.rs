@@ -1,9 +1,8 @@
-//! Gives the room back that deleted keys still take on disk.
+//! Reclaims the disk space of deleted key ranges.
 //!
-//! Deleting a range writes one small record. What it covers stays in its tables until a compaction meets with both, and
-//! without new writes there may be none for ever. So whoever deletes much says so here, and a thread of its own has those
-//! keys compacted, one range after another. It only ever removes what is deleted, so it does not matter what has become of
-//! the range meanwhile.
+//! Deleting a range only writes a tombstone. The data stays in its SST files until a compaction processes both, which
+//! may never happen without new writes. So large deletions are queued here, and a background thread compacts their
+//! ranges one at a time. Compaction only removes deleted data, so it is safe even if a range has been written to since.
 
 use std::io;
 use std::sync::Arc;
@@ -13,80 +12,82 @@ use parking_lot::Mutex;
 use rocksdb::CompactOptions;
 
 use crate::db::{Db, Family};
-use crate::periodic::Periodic;
+use crate::periodic::PeriodicThread;
 
-/// Keys of one family that were deleted, as `[from, to)`.
-struct Deleted {
+/// A deleted key range, `[from, to)`, in one column family.
+struct DeletedRange {
     family: Family,
     from: Vec<u8>,
     to: Vec<u8>,
-    /// The last write when they were.
-    at: u64,
+    /// RocksDB's latest sequence number at the time of the deletion.
+    sequence: u64,
 }
 
-/// What was deleted and still takes room.
+/// The deleted ranges that still use disk space.
 #[derive(Default)]
-pub(crate) struct Reclaim {
-    waiting: Mutex<Vec<Deleted>>,
+pub(crate) struct ReclaimQueue {
+    pending: Mutex<Vec<DeletedRange>>,
 }
 
-/// The thread. Dropping it gives up what it is at: the store closes.
-pub(crate) struct Reclaiming {
+/// The compaction thread. Dropping it cancels the work in progress, because the store is closing.
+pub(crate) struct ReclaimThread {
     db: Arc<Db>,
-    thread: Option<Periodic>,
+    thread: Option<PeriodicThread>,
 }
 
-/// Ranges that may wait. The room of what does not find a place comes back when other writes have its tables compacted.
-const WAITING_MAX: usize = 4_096;
+/// Ranges beyond this limit are not queued. Their space is reclaimed when other writes trigger a compaction.
+const MAX_PENDING_RANGES: usize = 4_096;
 
-/// How often it is looked whether something was deleted. What is deleted together is compacted after one flush.
-const INTERVAL: Duration = Duration::from_secs(1);
+/// Ranges that are deleted within one interval are compacted after a single flush.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-// === impl Reclaim ===
+// === impl ReclaimQueue ===
 
-impl Reclaim {
-    /// The keys in `[from, to)` were deleted just now.
-    pub(crate) fn later(&self, db: &Db, family: Family, from: &[u8], to: &[u8]) {
-        let mut waiting = self.waiting.lock();
-        if waiting.len() < WAITING_MAX {
-            let at = db.raw().latest_sequence_number();
-            waiting.push(Deleted { family, from: from.to_vec(), to: to.to_vec(), at });
+impl ReclaimQueue {
+    /// Queues `[from, to)`, which has just been deleted, for compaction.
+    pub(crate) fn enqueue(&self, db: &Db, family: Family, from: &[u8], to: &[u8]) {
+        let mut pending = self.pending.lock();
+        if pending.len() < MAX_PENDING_RANGES {
+            let sequence = db.raw().latest_sequence_number();
+            pending.push(DeletedRange { family, from: from.to_vec(), to: to.to_vec(), sequence });
         }
     }
 
-    /// Gives back the room of what was deleted, as far as no view is open that still shows it: the next call sees to the rest.
-    /// Blocks for as long as that takes.
-    pub(crate) fn run(&self, db: &Db) {
-        // None is 0.
-        let oldest_view = db.raw().property_int_value("rocksdb.oldest-snapshot-sequence").ok().flatten();
-        let is_gone = |deleted: &mut Deleted| oldest_view.is_none_or(|view| view == 0 || view >= deleted.at);
-        let gone: Vec<_> = self.waiting.lock().extract_if(.., is_gone).collect();
+    /// Compacts the queued ranges, and blocks until done. Ranges that an open RocksDB snapshot can still see stay
+    /// queued for the next call.
+    pub(crate) fn compact_pending(&self, db: &Db) {
+        // 0 means that no snapshot is open.
+        let oldest_snapshot = db.raw().property_int_value("rocksdb.oldest-snapshot-sequence").ok().flatten();
+        let is_reclaimable = |deleted: &mut DeletedRange| {
+            oldest_snapshot.is_none_or(|snapshot| snapshot == 0 || snapshot >= deleted.sequence)
+        };
+        let reclaimable: Vec<_> = self.pending.lock().extract_if(.., is_reclaimable).collect();
         let mut options = CompactOptions::default();
-        // Others are not to wait for it.
+        // Do not block other compactions.
         options.set_exclusive_manual_compaction(false);
-        for Deleted { family, from, to, .. } in gone {
+        for DeletedRange { family, from, to, .. } in reclaimable {
             db.raw().compact_range_cf_opt(db.family(family), Some(from), Some(to), &options);
         }
     }
 }
 
-// === impl Reclaiming ===
+// === impl ReclaimThread ===
 
-impl Reclaiming {
+impl ReclaimThread {
     pub(crate) fn start(db: Arc<Db>) -> io::Result<Self> {
-        let of_thread = db.clone();
-        let thread = Periodic::start("raft-reclaim", INTERVAL, move |at_the_end| {
-            if !at_the_end {
-                of_thread.reclaim().run(&of_thread);
+        let thread_db = db.clone();
+        let thread = PeriodicThread::start("raft-reclaim", POLL_INTERVAL, move |is_final| {
+            if !is_final {
+                thread_db.reclaim_queue().compact_pending(&thread_db);
             }
         })?;
         Ok(Self { db, thread: Some(thread) })
     }
 }
 
-impl Drop for Reclaiming {
+impl Drop for ReclaimThread {
     fn drop(&mut self) {
-        // A compaction that is under way would be waited for.
+        // Otherwise, joining the thread would wait for a running compaction.
         self.db.raw().cancel_all_background_work(false);
         drop(self.thread.take());
     }
@@ -97,43 +98,43 @@ mod tests {
     use super::*;
     use crate::config::StoreOptions;
     use crate::keyspace::Epochs;
-    use crate::testing::{contents, noise};
+    use crate::testing::{contents, random_bytes};
     use crate::types::GroupId;
 
-    fn tables(db: &Db) -> u64 {
+    fn sst_bytes(db: &Db) -> u64 {
         db.raw()
             .property_int_value_cf(db.family(Family::Data), "rocksdb.total-sst-files-size")
             .expect("read")
-            .expect("known")
+            .expect("should be set")
     }
 
     #[test]
-    fn the_room_of_an_epoch_that_was_left_comes_back_without_new_writes() {
-        let folder = tempfile::tempdir().expect("folder");
-        let db = Arc::new(Db::open(folder.path(), &StoreOptions::default()).expect("open"));
+    fn space_of_a_dropped_keyspace_is_reclaimed_without_new_writes() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let db = Arc::new(Db::open(dir.path(), &StoreOptions::default()).expect("open"));
         let epochs = Epochs::new(db.clone());
-        let [left, kept] = [1, 2].map(|group| epochs.begin(GroupId(group)));
-        epochs.keep(&kept);
+        let [dropped, kept] = [1, 2].map(|group| epochs.create_temporary(GroupId(group)));
+        epochs.activate(&kept);
         for key in 0..2_000u64 {
             let mut batch = rocksdb::WriteBatch::default();
-            batch.put_cf(db.family(Family::Data), left.full_key(&key.to_be_bytes()), noise(key, 4_000));
+            batch.put_cf(db.family(Family::Data), dropped.full_key(&key.to_be_bytes()), random_bytes(key, 4_000));
             if key % 20 == 0 {
-                batch.put_cf(db.family(Family::Data), kept.full_key(&key.to_be_bytes()), noise(key, 4_000));
+                batch.put_cf(db.family(Family::Data), kept.full_key(&key.to_be_bytes()), random_bytes(key, 4_000));
             }
             db.write(batch).expect("write");
         }
-        // As in a store that is long full.
+        // Move the data to the bottom level, as in a long-running store.
         db.raw().flush_cf(db.family(Family::Data)).expect("flush");
         db.raw().compact_range_cf(db.family(Family::Data), None::<&[u8]>, None::<&[u8]>);
-        let full = tables(&db);
-        // A snapshot is being sent meanwhile.
-        let view = db.raw().snapshot();
-        drop(left);
-        db.reclaim().run(&db);
-        assert_eq!(tables(&db), full);
-        drop(view);
-        db.reclaim().run(&db);
-        assert!(tables(&db) < full / 10, "{} of {full}", tables(&db));
+        let initial_bytes = sst_bytes(&db);
+        // Simulate a snapshot transfer in progress.
+        let snapshot = db.raw().snapshot();
+        drop(dropped);
+        db.reclaim_queue().compact_pending(&db);
+        assert_eq!(sst_bytes(&db), initial_bytes);
+        drop(snapshot);
+        db.reclaim_queue().compact_pending(&db);
+        assert!(sst_bytes(&db) < initial_bytes / 10, "{} of {initial_bytes}", sst_bytes(&db));
         assert_eq!(contents(&kept).len(), 100);
     }
 }

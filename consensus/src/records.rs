@@ -1,12 +1,13 @@
-//! What is kept on disk of each group: its log entries, and its records in `raft_state`.
+//! The stored form of each group's log entries and `raft_state` records.
 //!
-//! Each value is kept as a message of `proto/dnc/raft/v1`, and names what release 0.1 kept in its place.
+//! Each value is stored as a protobuf message from `proto/dnc/raft/v1`. Its `V1` type is the form that release 0.1
+//! stored, which is still read.
 
-use crate::codec::Stored;
+use crate::codec::StoredValue;
 use crate::first_format as first;
 use crate::messages::{self, MissingField, required};
 use crate::raft_types::{Command, Entry, LogId, Payload, RaftMembership, StoredMembership, Vote, log_id};
-use crate::replica::Applied;
+use crate::replica::AppliedState;
 use crate::types::LogPosition;
 use crate::wire;
 
@@ -22,19 +23,19 @@ impl From<first::Membership> for RaftMembership {
     }
 }
 
-impl Stored for Entry {
+impl StoredValue for Entry {
     type Message = wire::Entry;
-    type First<'a> = first::Entry<'a>;
+    type V1<'a> = first::Entry<'a>;
 
     fn to_message(&self) -> wire::Entry {
         self.clone().into()
     }
 
     fn from_message(message: wire::Entry) -> Result<Self, MissingField> {
-        messages::entry(message)
+        messages::entry_from_proto(message)
     }
 
-    fn from_first(entry: first::Entry<'_>) -> Result<Self, MissingField> {
+    fn from_v1(entry: first::Entry<'_>) -> Result<Self, MissingField> {
         let payload = match entry.payload {
             first::Payload::Blank => Payload::Blank,
             first::Payload::Normal(command) => Payload::Normal(Command(command.to_vec().into())),
@@ -45,9 +46,9 @@ impl Stored for Entry {
 }
 
 /// `Record::Vote`.
-impl Stored for Vote {
+impl StoredValue for Vote {
     type Message = wire::VoteRecord;
-    type First<'a> = first::Vote;
+    type V1<'a> = first::Vote;
 
     fn to_message(&self) -> wire::VoteRecord {
         wire::VoteRecord { vote: Some((*self).into()) }
@@ -57,15 +58,15 @@ impl Stored for Vote {
         required(message.vote, "a vote record", "the vote")
     }
 
-    fn from_first(first::Vote { term, voted_for, committed }: first::Vote) -> Result<Self, MissingField> {
+    fn from_v1(first::Vote { term, voted_for, committed }: first::Vote) -> Result<Self, MissingField> {
         required(voted_for.map(|node| wire::Vote { term, node, committed }), "a vote record", "the node")
     }
 }
 
 /// `Record::Committed`.
-impl Stored for Option<LogId> {
+impl StoredValue for Option<LogId> {
     type Message = wire::CommittedRecord;
-    type First<'a> = Option<first::LogId>;
+    type V1<'a> = Option<first::LogId>;
 
     fn to_message(&self) -> wire::CommittedRecord {
         wire::CommittedRecord { at: self.map(wire::LogPosition::from) }
@@ -75,15 +76,15 @@ impl Stored for Option<LogId> {
         Ok(message.at.map(LogId::from))
     }
 
-    fn from_first(at: Option<first::LogId>) -> Result<Self, MissingField> {
+    fn from_v1(at: Option<first::LogId>) -> Result<Self, MissingField> {
         Ok(at.map(|at| log_id(at.into())))
     }
 }
 
 /// `Record::Purged`.
-impl Stored for LogId {
+impl StoredValue for LogId {
     type Message = wire::PurgedRecord;
-    type First<'a> = first::LogId;
+    type V1<'a> = first::LogId;
 
     fn to_message(&self) -> wire::PurgedRecord {
         wire::PurgedRecord { at: Some((*self).into()) }
@@ -93,15 +94,15 @@ impl Stored for LogId {
         required(message.at, "a log compaction record", "the position")
     }
 
-    fn from_first(at: first::LogId) -> Result<Self, MissingField> {
+    fn from_v1(at: first::LogId) -> Result<Self, MissingField> {
         Ok(log_id(at.into()))
     }
 }
 
 /// `Record::Applied`.
-impl Stored for Applied {
+impl StoredValue for AppliedState {
     type Message = wire::AppliedRecord;
-    type First<'a> = first::Applied;
+    type V1<'a> = first::Applied;
 
     fn to_message(&self) -> wire::AppliedRecord {
         wire::AppliedRecord { epoch: self.epoch, at: self.at.map(wire::LogPosition::from) }
@@ -111,15 +112,15 @@ impl Stored for Applied {
         Ok(Self { epoch: message.epoch, at: message.at.map(LogPosition::from) })
     }
 
-    fn from_first(applied: first::Applied) -> Result<Self, MissingField> {
+    fn from_v1(applied: first::Applied) -> Result<Self, MissingField> {
         Ok(Self { epoch: applied.epoch, at: applied.at.map(LogPosition::from) })
     }
 }
 
 /// `Record::Membership`.
-impl Stored for StoredMembership {
+impl StoredValue for StoredMembership {
     type Message = wire::MembershipRecord;
-    type First<'a> = first::StoredMembership;
+    type V1<'a> = first::StoredMembership;
 
     fn to_message(&self) -> wire::MembershipRecord {
         wire::MembershipRecord { membership: Some(self.into()) }
@@ -130,15 +131,15 @@ impl Stored for StoredMembership {
         membership.try_into()
     }
 
-    fn from_first(stored: first::StoredMembership) -> Result<Self, MissingField> {
+    fn from_v1(stored: first::StoredMembership) -> Result<Self, MissingField> {
         Ok(Self::new(stored.log_id.map(|at| log_id(at.into())), stored.membership.into()))
     }
 }
 
 /// `Record::Floor`.
-impl Stored for Option<LogPosition> {
+impl StoredValue for Option<LogPosition> {
     type Message = wire::FloorRecord;
-    type First<'a> = Option<first::LogId>;
+    type V1<'a> = Option<first::LogId>;
 
     fn to_message(&self) -> wire::FloorRecord {
         wire::FloorRecord { at: self.map(wire::LogPosition::from) }
@@ -148,15 +149,15 @@ impl Stored for Option<LogPosition> {
         Ok(message.at.map(LogPosition::from))
     }
 
-    fn from_first(at: Option<first::LogId>) -> Result<Self, MissingField> {
+    fn from_v1(at: Option<first::LogId>) -> Result<Self, MissingField> {
         Ok(at.map(LogPosition::from))
     }
 }
 
 /// `Record::Generation`.
-impl Stored for u64 {
+impl StoredValue for u64 {
     type Message = wire::GenerationRecord;
-    type First<'a> = u64;
+    type V1<'a> = u64;
 
     fn to_message(&self) -> wire::GenerationRecord {
         wire::GenerationRecord { generation: *self }
@@ -166,7 +167,7 @@ impl Stored for u64 {
         Ok(message.generation)
     }
 
-    fn from_first(generation: u64) -> Result<Self, MissingField> {
+    fn from_v1(generation: u64) -> Result<Self, MissingField> {
         Ok(generation)
     }
 }

@@ -1,5 +1,4 @@
-//! One group's parts that its log, its state machine and its readers share, and how they come back
-//! to life when the process starts.
+//! The per-group state shared by the log store, the state machine and readers, and its restoration at startup.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -9,54 +8,54 @@ use openraft::EntryPayload;
 use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
 
-use crate::config::READ_BYTES_SOFT;
+use crate::config::READ_BYTES_SOFT_LIMIT;
 use crate::db::Record;
 use crate::error::{HostError, StoreError};
 use crate::keyspace::Keyspace;
 use crate::log;
-use crate::machine::Machine;
+use crate::machine::StateMachine;
 use crate::raft_types::{LogId, StoredMembership, membership, position};
 use crate::store::Store;
 use crate::tail::TailCell;
 use crate::types::{GroupId, LogPosition};
 
-/// The shared parts.
+/// The shared state of a group's local replica.
 pub(crate) struct Replica {
     pub(crate) group: GroupId,
     pub(crate) store: Store,
-    pub(crate) machine: Arc<dyn Machine>,
+    pub(crate) machine: Arc<dyn StateMachine>,
     pub(crate) tail: TailCell,
     state: RwLock<Keyspace>,
-    /// Bytes that the log has grown by since a snapshot last allowed to cut it.
+    /// The bytes appended to the log since the last snapshot.
     pub(crate) log_bytes: AtomicU64,
-    /// Bytes of the snapshot that is being received; 0 if none is.
-    pub(crate) receiving: AtomicU64,
-    /// Where the log of its earlier lives ended, if it was discarded.
+    /// The bytes received of the incoming snapshot, or 0 if there is none.
+    pub(crate) snapshot_bytes_received: AtomicU64,
+    /// The replica's last log position before it was discarded, if it ever was.
     floor: Option<LogPosition>,
-    /// Counts the recoveries of the group: replicas of different ones do not speak to each other, see `recover`.
+    /// The number of times that the group has been recovered from quorum loss. Replicas of different generations reject
+    /// each other's RPCs (see `recover`).
     pub(crate) generation: u64,
 }
 
-/// The record that says how far the state is. Written with every applied command.
+/// The record of the applied position, written with every applied entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub(crate) struct Applied {
-    /// Where the state is.
+pub(crate) struct AppliedState {
+    /// Selects the keyspace that holds the state. Installing a snapshot changes it.
     pub(crate) epoch: u64,
-    /// The newest entry that is part of it.
+    /// The last applied entry.
     pub(crate) at: Option<LogPosition>,
 }
 
 // === impl Replica ===
 
 impl Replica {
-    /// Brings a group back to life: the state is loaded, the tail of its log is shown to the
-    /// machine. Blocks.
-    pub(crate) fn open(store: Store, group: GroupId, machine: Arc<dyn Machine>) -> Result<Arc<Self>, HostError> {
-        let failed = |source| HostError::Store { group, source };
-        let applied: Applied = store.db().record(group, Record::Applied).map_err(failed)?.unwrap_or_default();
-        let state = store.epochs().open(group, applied.epoch).map_err(failed)?;
-        let floor = store.floor(group).map_err(failed)?;
-        let generation = store.generation(group).map_err(failed)?;
+    /// Loads the state and replays the unapplied log entries to the state machine. Blocks.
+    pub(crate) fn open(store: Store, group: GroupId, machine: Arc<dyn StateMachine>) -> Result<Arc<Self>, HostError> {
+        let store_error = |source| HostError::Store { group, source };
+        let applied: AppliedState = store.db().record(group, Record::Applied).map_err(store_error)?.unwrap_or_default();
+        let state = store.epochs().open(group, applied.epoch).map_err(store_error)?;
+        let floor = store.floor(group).map_err(store_error)?;
+        let generation = store.generation(group).map_err(store_error)?;
         machine.load(&state).map_err(|source| HostError::Machine { group, source })?;
         if let Some(at) = applied.at {
             machine.applied(at);
@@ -68,16 +67,16 @@ impl Replica {
             tail: TailCell::default(),
             state: RwLock::new(state),
             log_bytes: AtomicU64::new(0),
-            receiving: AtomicU64::new(0),
+            snapshot_bytes_received: AtomicU64::new(0),
             floor,
             generation,
         };
-        replica.replay_tail(applied).map_err(failed)?;
+        replica.replay_tail(applied).map_err(store_error)?;
         Ok(Arc::new(replica))
     }
 
-    /// Shows the machine what is in the log above the applied position, and rebuilds the tail.
-    fn replay_tail(&self, applied: Applied) -> Result<(), StoreError> {
+    /// Notifies the state machine of each unapplied command, and rebuilds the in-memory log tail.
+    fn replay_tail(&self, applied: AppliedState) -> Result<(), StoreError> {
         let db = self.store.db();
         let mut memberships = Vec::new();
         if let Some(stored) = self.stored_membership()?
@@ -88,13 +87,13 @@ impl Replica {
         let purged: Option<LogId> = db.record(self.group, Record::Purged)?;
         if purged.as_ref().map(position) > applied.at {
             let group = self.group;
-            return Err(db.contradicts(format!("the log of group {group} was compacted beyond its applied state")));
+            return Err(db.corruption_error(format!("the log of group {group} was compacted beyond its applied state")));
         }
         // The state may be ahead of the log, right after a snapshot was installed.
         let mut last = applied.at;
         let mut from = last.map_or(0, |at| at.index + 1);
         loop {
-            let entries = log::read(db, self.group, from, u64::MAX, READ_BYTES_SOFT)?;
+            let entries = log::read(db, self.group, from, u64::MAX, READ_BYTES_SOFT_LIMIT)?;
             let Some(newest) = entries.last() else { break };
             from = newest.log_id.index + 1;
             last = Some(position(&newest.log_id));
@@ -117,17 +116,18 @@ impl Replica {
         self.store.db().record(self.group, Record::Membership)
     }
 
-    /// Its log is at least as long as it was before it was discarded: only then may it vote, see `discard`.
-    pub(crate) fn reaches_floor(&self) -> bool {
+    /// Whether the log has caught up to where it was before the replica was discarded. Until then, the replica must not
+    /// vote (see `discard`).
+    pub(crate) fn has_reached_floor(&self) -> bool {
         self.tail.read().last >= self.floor
     }
 
-    /// The state as it is now.
+    /// Returns the active keyspace.
     pub(crate) fn state(&self) -> Keyspace {
         self.state.read().clone()
     }
 
-    /// The group has moved to another epoch.
+    /// Replaces the active keyspace after a snapshot is installed.
     pub(crate) fn set_state(&self, state: Keyspace) {
         *self.state.write() = state;
     }

@@ -1,43 +1,43 @@
-//! Snapshots without files: a consistent view of a group's keys is read by its own thread and
-//! handed on in chunks, and the receiver writes the chunks into a new epoch (see `keyspace`).
+//! Raft snapshots, streamed without intermediate files. A dedicated thread reads a consistent view of a group's keys in
+//! chunks, and the receiver writes them to a new epoch (a separate copy of the state; see `keyspace`).
 
 use rocksdb::{ReadOptions, WriteBatch};
 use tokio::sync::{mpsc, oneshot};
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::config::CHUNK_BYTES_SOFT;
-use crate::db::{Db, Family, Record, after_prefix};
+use crate::backpressure;
+use crate::config::CHUNK_BYTES_SOFT_LIMIT;
+use crate::db::{Db, Family, Record, prefix_end};
 use crate::error::StoreError;
-use crate::keyspace::{Keyspace, PREFIX};
-use crate::pace;
+use crate::keyspace::{Keyspace, PREFIX_LEN};
 use crate::raft_types::{SnapshotMeta, log_id};
-use crate::replica::{Applied, Replica};
+use crate::replica::{AppliedState, Replica};
 
 /// The contents of a snapshot.
 pub(crate) enum SnapshotData {
-    /// Only its position was asked for: the state itself is in RocksDB anyway.
-    Built,
-    /// To be sent.
-    Outgoing(Outgoing),
-    /// Received completely.
-    Spooled(Keyspace),
+    /// No data. Only the position is needed, because the state is already in RocksDB.
+    MetadataOnly,
+    /// A snapshot to send.
+    Outgoing(SnapshotReader),
+    /// A fully received snapshot.
+    Received(Keyspace),
 }
 
-/// The chunks of a view, in order. Dropping it ends the thread that reads them.
-pub(crate) struct Outgoing {
+/// Yields the chunks of a snapshot in order. Dropping it stops the reader thread.
+pub(crate) struct SnapshotReader {
     parts: mpsc::Receiver<Result<Part, StoreError>>,
 }
 
-/// A chunk, or the end.
+/// A chunk or the end marker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Part {
-    /// Pairs in key order: two lengths (four bytes each, little endian), key, value.
+    /// Key-value pairs in key order. Each is encoded as two little-endian `u32` lengths, the key and the value.
     Chunk { number: u64, pairs: Vec<u8> },
-    /// What there was.
+    /// The end marker, with totals for verification.
     End(Totals),
 }
 
-/// What sender and receiver must agree on.
+/// The counts and checksum that the sender and receiver must agree on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Totals {
     pub(crate) chunks: u64,
@@ -46,61 +46,61 @@ pub(crate) struct Totals {
     pub(crate) checksum: u64,
 }
 
-/// A snapshot being received. Dropping it deletes what has arrived.
+/// Stores an incoming snapshot. Dropping it deletes the data received so far.
 pub(crate) struct Spool {
     state: Keyspace,
-    count: Counter,
+    count: TotalsBuilder,
 }
 
-/// A transfer that cannot be trusted, or not be written down.
+/// An incoming snapshot is invalid or cannot be stored.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SpoolError {
     #[error("received snapshot chunk {got}, but expected chunk {expected}")]
-    Order { expected: u64, got: u64 },
+    OutOfOrder { expected: u64, got: u64 },
     #[error("snapshot chunk {0} is truncated inside a key-value pair")]
-    Torn(u64),
+    TruncatedChunk(u64),
     #[error("the snapshot is incomplete: sent {sent:?}, received {received:?}")]
-    Totals { sent: Totals, received: Totals },
+    TotalsMismatch { sent: Totals, received: Totals },
     #[error("the snapshot ended without its end marker")]
-    Cut,
+    MissingEnd,
     #[error("failed to store a snapshot chunk")]
     Store(#[from] StoreError),
 }
 
 #[derive(Default)]
-struct Counter {
+struct TotalsBuilder {
     chunks: u64,
     pairs: u64,
     hasher: Xxh3,
 }
 
-/// Chunks that the reading thread may be ahead of the network.
-const PARTS_AHEAD: usize = 4;
+/// The number of chunks that the reader thread may read ahead of the network.
+const READ_AHEAD_CHUNKS: usize = 4;
 
-/// Opens a view of a group's state as it is now, and the position that it is at. `None` while
-/// nothing was applied. Must not run at the same time as an apply of the same group.
-pub(crate) async fn open_view(replica: &Replica) -> Result<Option<(SnapshotMeta, Outgoing)>, StoreError> {
+/// Opens a snapshot of a group's current state, with its metadata. Returns `None` if nothing has been applied. Must not
+/// run concurrently with an apply in the same group.
+pub(crate) async fn open_snapshot(replica: &Replica) -> Result<Option<(SnapshotMeta, SnapshotReader)>, StoreError> {
     let state = replica.state();
     let group = replica.group;
     let (opened_tx, opened) = oneshot::channel();
-    let (parts_tx, parts) = mpsc::channel(PARTS_AHEAD);
-    // Its own thread, because an iterator cannot leave the stack that it was made on.
+    let (parts_tx, parts) = mpsc::channel(READ_AHEAD_CHUNKS);
+    // Needs a dedicated thread, because the iterator borrows from the stack frame that creates it.
     drop(tokio::task::spawn_blocking(move || {
         let db = state.db().clone();
         let view = db.raw().snapshot();
         let state_record = |record: Record| {
-            view.get_cf(db.family(Family::State), record.key(group)).map_err(|source| db.read_failed(source))
+            view.get_cf(db.family(Family::State), record.key(group)).map_err(|source| db.read_error(source))
         };
         let meta = (|| {
-            let applied: Applied = match state_record(Record::Applied)? {
+            let applied: AppliedState = match state_record(Record::Applied)? {
                 Some(bytes) => Record::Applied.decode(&bytes)?,
                 None => return Ok(None),
             };
             let Some(at) = applied.at else { return Ok(None) };
             if applied.epoch != state.epoch() {
-                let what =
+                let message =
                     format!("group {group} is in epoch {}, but its record has epoch {}", state.epoch(), applied.epoch);
-                return Err(StoreError::Damaged(what));
+                return Err(StoreError::Corrupt(message));
             }
             let last_membership = match state_record(Record::Membership)? {
                 Some(bytes) => Record::Membership.decode(&bytes)?,
@@ -108,39 +108,39 @@ pub(crate) async fn open_view(replica: &Replica) -> Result<Option<(SnapshotMeta,
             };
             Ok(Some(SnapshotMeta { last_log_id: Some(log_id(at)), last_membership }))
         })();
-        let go_on = matches!(meta, Ok(Some(_)));
-        if opened_tx.send(meta).is_err() || !go_on {
+        let has_snapshot = matches!(meta, Ok(Some(_)));
+        if opened_tx.send(meta).is_err() || !has_snapshot {
             return;
         }
         let mut options = ReadOptions::default();
         options.set_iterate_lower_bound(state.prefix().as_slice());
-        options.set_iterate_upper_bound(after_prefix(state.prefix()));
-        // Read once, so it must not push out of the cache what checks read.
+        options.set_iterate_upper_bound(prefix_end(state.prefix()));
+        // A one-time scan must not evict frequently read blocks from the cache.
         options.fill_cache(false);
         let pairs = view.raw_iterator_cf_opt(db.family(Family::Data), options);
         send_parts(&db, pairs, &parts_tx);
     }));
     let meta = opened.await.map_err(|_| StoreError::Interrupted)??;
-    Ok(meta.map(|meta| (meta, Outgoing { parts })))
+    Ok(meta.map(|meta| (meta, SnapshotReader { parts })))
 }
 
 fn send_parts(db: &Db, mut pairs: rocksdb::DBRawIterator<'_>, parts: &mpsc::Sender<Result<Part, StoreError>>) {
-    let mut count = Counter::default();
+    let mut count = TotalsBuilder::default();
     let mut chunk = Vec::new();
-    let mut in_chunk = 0;
+    let mut pairs_in_chunk = 0;
     pairs.seek_to_first();
     loop {
         let pair = pairs.item();
         let is_end = pair.is_none();
         if let Some((key, value)) = pair {
-            push_pair(&mut chunk, &key[PREFIX..], value);
-            in_chunk += 1;
+            push_pair(&mut chunk, &key[PREFIX_LEN..], value);
+            pairs_in_chunk += 1;
             pairs.next();
         }
-        if chunk.len() >= CHUNK_BYTES_SOFT || (is_end && !chunk.is_empty()) {
-            let number = count.add(&chunk, in_chunk);
+        if chunk.len() >= CHUNK_BYTES_SOFT_LIMIT || (is_end && !chunk.is_empty()) {
+            let number = count.add(&chunk, pairs_in_chunk);
             let part = Part::Chunk { number, pairs: std::mem::take(&mut chunk) };
-            in_chunk = 0;
+            pairs_in_chunk = 0;
             if parts.blocking_send(Ok(part)).is_err() {
                 return;
             }
@@ -151,9 +151,9 @@ fn send_parts(db: &Db, mut pairs: rocksdb::DBRawIterator<'_>, parts: &mpsc::Send
     }
     let end = match pairs.status() {
         Ok(()) => Ok(Part::End(count.totals())),
-        Err(error) => Err(db.read_failed(error)),
+        Err(error) => Err(db.read_error(error)),
     };
-    // The other side may have lost interest.
+    // The receiver may have been dropped.
     parts.blocking_send(end).ok();
 }
 
@@ -175,51 +175,51 @@ fn take_pair(chunk: &[u8]) -> Option<(&[u8], &[u8], &[u8])> {
     Some((key, value, rest))
 }
 
-// === impl Outgoing ===
+// === impl SnapshotReader ===
 
-impl Outgoing {
-    /// The next part. Nothing after the end, or after an error.
+impl SnapshotReader {
+    /// Returns the next part, or `None` after the end marker or an error.
     pub(crate) async fn next(&mut self) -> Option<Result<Part, StoreError>> {
         self.parts.recv().await
     }
 
-    /// Takes a whole snapshot of this process into an epoch of this process.
-    pub(crate) async fn spool(mut self, into: Keyspace) -> Result<Keyspace, SpoolError> {
-        let mut spool = Spool::new(into);
+    /// Copies the whole snapshot into a keyspace in the same process.
+    pub(crate) async fn spool(mut self, target: Keyspace) -> Result<Keyspace, SpoolError> {
+        let mut spool = Spool::new(target);
         while let Some(part) = self.next().await {
             match part? {
-                Part::Chunk { number, pairs } => spool.add(number, &pairs)?,
+                Part::Chunk { number, pairs } => spool.write_chunk(number, &pairs)?,
                 Part::End(totals) => return spool.finish(totals),
             }
         }
-        Err(SpoolError::Cut)
+        Err(SpoolError::MissingEnd)
     }
 }
 
 // === impl Spool ===
 
 impl Spool {
-    pub(crate) fn new(into: Keyspace) -> Self {
-        Self { state: into, count: Counter::default() }
+    pub(crate) fn new(target: Keyspace) -> Self {
+        Self { state: target, count: TotalsBuilder::default() }
     }
 
-    /// Waits until the disk has nearly caught up with what was received. Blocks, but not for long.
-    pub(crate) fn keep_pace(&self) {
-        pace::wait(self.state.db());
+    /// Blocks briefly while RocksDB has a flush or compaction backlog.
+    pub(crate) fn wait_for_backlog(&self) {
+        backpressure::wait_blocking(self.state.db());
     }
 
-    /// Writes a chunk down. Blocks for as long as RocksDB does.
-    pub(crate) fn add(&mut self, number: u64, chunk: &[u8]) -> Result<(), SpoolError> {
+    /// Stores the next chunk. Blocks on the RocksDB write.
+    pub(crate) fn write_chunk(&mut self, number: u64, chunk: &[u8]) -> Result<(), SpoolError> {
         let expected = self.count.chunks;
         if number != expected {
-            return Err(SpoolError::Order { expected, got: number });
+            return Err(SpoolError::OutOfOrder { expected, got: number });
         }
         let db: &Db = self.state.db();
         let mut batch = WriteBatch::default();
         let mut rest = chunk;
         let mut pairs = 0;
         while !rest.is_empty() {
-            let (key, value, after) = take_pair(rest).ok_or(SpoolError::Torn(number))?;
+            let (key, value, after) = take_pair(rest).ok_or(SpoolError::TruncatedChunk(number))?;
             batch.put_cf(db.family(Family::Data), self.state.full_key(key), value);
             pairs += 1;
             rest = after;
@@ -229,20 +229,20 @@ impl Spool {
         Ok(())
     }
 
-    /// All chunks have arrived: the state is whole if the sender counted the same.
+    /// Returns the received state if its totals match the sender's.
     pub(crate) fn finish(self, sent: Totals) -> Result<Keyspace, SpoolError> {
         let received = self.count.totals();
         if received != sent {
-            return Err(SpoolError::Totals { sent, received });
+            return Err(SpoolError::TotalsMismatch { sent, received });
         }
         Ok(self.state)
     }
 }
 
-// === impl Counter ===
+// === impl TotalsBuilder ===
 
-impl Counter {
-    /// Counts a chunk in, and returns its number.
+impl TotalsBuilder {
+    /// Adds a chunk to the totals, and returns its sequence number.
     fn add(&mut self, chunk: &[u8], pairs: u64) -> u64 {
         let number = self.chunks;
         self.chunks += 1;
@@ -265,14 +265,14 @@ mod tests {
 
     use super::*;
     use crate::keyspace::delete_other_epochs;
+    use crate::machine_adapter::StateMachineAdapter;
     use crate::raft_types::{Command, Entry, Snapshot};
-    use crate::state_machine::StateMachine;
-    use crate::testing::{Recorder, contents, replica, store};
+    use crate::testing::{RecordingMachine, contents, replica, store};
     use crate::types::{GroupId, LogPosition};
 
     const GROUP: GroupId = GroupId(1);
 
-    async fn write(state_machine: &mut StateMachine, index: u64, command: String) {
+    async fn write(state_machine: &mut StateMachineAdapter, index: u64, command: String) {
         let entry = Entry {
             log_id: log_id(LogPosition { term: 1, index }),
             payload: EntryPayload::Normal(Command(command.into())),
@@ -280,12 +280,12 @@ mod tests {
         state_machine.apply(futures::stream::iter([Ok((entry, None))])).await.expect("apply");
     }
 
-    async fn take(state_machine: &mut StateMachine) -> Snapshot {
+    async fn take_snapshot(state_machine: &mut StateMachineAdapter) -> Snapshot {
         state_machine.get_current_snapshot().await.expect("read").expect("something was applied")
     }
 
-    async fn parts(snapshot: Snapshot) -> Vec<Part> {
-        let SnapshotData::Outgoing(mut outgoing) = snapshot.snapshot else { panic!("not to be sent") };
+    async fn collect_parts(snapshot: Snapshot) -> Vec<Part> {
+        let SnapshotData::Outgoing(mut outgoing) = snapshot.snapshot else { panic!("expected an outgoing snapshot") };
         let mut parts = Vec::new();
         while let Some(part) = outgoing.next().await {
             parts.push(part.expect("read"));
@@ -294,47 +294,47 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn a_snapshot_shows_the_state_at_its_position_whatever_is_applied_later() {
-        let folder = tempfile::tempdir().expect("folder");
-        let other_folder = tempfile::tempdir().expect("folder");
-        let (store, other_store) = (store(&folder), store(&other_folder));
-        let machine = Arc::new(Recorder::default());
-        let other_machine = Arc::new(Recorder::default());
-        let (_, _, mut from) = replica(&store, 1, machine.clone());
-        let (other, _, mut to) = replica(&other_store, 1, other_machine.clone());
+    async fn snapshot_excludes_later_writes() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let other_dir = tempfile::tempdir().expect("temp dir");
+        let (store, other_store) = (store(&dir), store(&other_dir));
+        let machine = Arc::new(RecordingMachine::default());
+        let other_machine = Arc::new(RecordingMachine::default());
+        let (_, _, mut sender) = replica(&store, 1, machine.clone());
+        let (other, _, mut receiver) = replica(&other_store, 1, other_machine.clone());
         for index in 0..40 {
-            write(&mut from, index, format!("{index}={}", "v".repeat(50_000))).await;
+            write(&mut sender, index, format!("{index}={}", "v".repeat(50_000))).await;
         }
-        write(&mut to, 0, "gone=1".to_owned()).await;
+        write(&mut receiver, 0, "gone=1".to_owned()).await;
         let reader = other.state();
-        let before = contents(&machine.seen.lock().state.clone().expect("loaded"));
-        let snapshot = take(&mut from).await;
-        write(&mut from, 40, "late=1".to_owned()).await;
+        let before = contents(&machine.recorded.lock().state.clone().expect("loaded"));
+        let snapshot = take_snapshot(&mut sender).await;
+        write(&mut sender, 40, "late=1".to_owned()).await;
         assert_eq!(snapshot.meta.last_log_id.map(|at| at.index), Some(39));
 
-        to.install_snapshot(&snapshot.meta.clone(), snapshot.snapshot).await.expect("install");
-        let seen = other_machine.seen.lock();
-        assert_eq!(seen.loads, 2);
-        assert_eq!(seen.applied.map(|at| at.index), Some(39));
-        assert_eq!(contents(seen.state.as_ref().expect("loaded")), before);
-        assert_eq!(contents(&reader).len(), 1, "who read before goes on reading the old state");
+        receiver.install_snapshot(&snapshot.meta.clone(), snapshot.snapshot).await.expect("install");
+        let recorded = other_machine.recorded.lock();
+        assert_eq!(recorded.loads, 2);
+        assert_eq!(recorded.applied.map(|at| at.index), Some(39));
+        assert_eq!(contents(recorded.state.as_ref().expect("loaded")), before);
+        assert_eq!(contents(&reader).len(), 1, "an existing reader still sees the old state");
         drop(reader);
         assert_eq!(delete_other_epochs(other_store.db(), GROUP, other.state().epoch()).expect("scan"), 0);
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn an_installed_snapshot_survives_a_restart() {
-        let folder = tempfile::tempdir().expect("folder");
+    async fn installed_snapshot_survives_a_restart() {
+        let dir = tempfile::tempdir().expect("temp dir");
         {
-            let store = store(&folder);
-            let (_, _, mut from) = replica(&store, 1, Arc::new(Recorder::default()));
-            write(&mut from, 5, "a=1".to_owned()).await;
-            let snapshot = take(&mut from).await;
-            let (_, _, mut to) = replica(&store, 2, Arc::new(Recorder::default()));
-            to.install_snapshot(&snapshot.meta.clone(), snapshot.snapshot).await.expect("install");
+            let store = store(&dir);
+            let (_, _, mut sender) = replica(&store, 1, Arc::new(RecordingMachine::default()));
+            write(&mut sender, 5, "a=1".to_owned()).await;
+            let snapshot = take_snapshot(&mut sender).await;
+            let (_, _, mut receiver) = replica(&store, 2, Arc::new(RecordingMachine::default()));
+            receiver.install_snapshot(&snapshot.meta.clone(), snapshot.snapshot).await.expect("install");
         }
-        let machine = Arc::new(Recorder::default());
-        let (replica, _, mut state_machine) = replica(&store(&folder), 2, machine.clone());
+        let machine = Arc::new(RecordingMachine::default());
+        let (replica, _, mut state_machine) = replica(&store(&dir), 2, machine.clone());
         assert_eq!(contents(&replica.state()).len(), 1);
         assert_eq!(replica.tail.read().last, Some(LogPosition { term: 1, index: 5 }));
         let applied = state_machine.applied_state().await.expect("state").0;
@@ -342,33 +342,33 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn a_transfer_with_anything_wrong_is_refused_and_leaves_nothing() {
-        let folder = tempfile::tempdir().expect("folder");
-        let store = store(&folder);
-        let (replica, _, mut state_machine) = replica(&store, 1, Arc::new(Recorder::default()));
+    async fn invalid_transfer_is_rejected_and_leaves_no_data() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let store = store(&dir);
+        let (replica, _, mut state_machine) = replica(&store, 1, Arc::new(RecordingMachine::default()));
         for index in 0..3 {
-            write(&mut state_machine, index, format!("{index}={}", "v".repeat(CHUNK_BYTES_SOFT))).await;
+            write(&mut state_machine, index, format!("{index}={}", "v".repeat(CHUNK_BYTES_SOFT_LIMIT))).await;
         }
-        let parts = parts(take(&mut state_machine).await).await;
+        let parts = collect_parts(take_snapshot(&mut state_machine).await).await;
         let [Part::Chunk { pairs: first, .. }, Part::Chunk { pairs: second, .. }, .., Part::End(totals)] = &parts[..]
         else {
             panic!("the test needs several chunks")
         };
-        let spool = || Spool::new(store.epochs().begin(GROUP));
-        assert!(matches!(spool().add(1, second), Err(SpoolError::Order { expected: 0, got: 1 })));
-        assert!(matches!(spool().add(0, &first[..first.len() - 1]), Err(SpoolError::Torn(0))));
+        let spool = || Spool::new(store.epochs().create_temporary(GROUP));
+        assert!(matches!(spool().write_chunk(1, second), Err(SpoolError::OutOfOrder { expected: 0, got: 1 })));
+        assert!(matches!(spool().write_chunk(0, &first[..first.len() - 1]), Err(SpoolError::TruncatedChunk(0))));
         let mut short = spool();
-        short.add(0, first).expect("add");
-        assert!(matches!(short.finish(*totals), Err(SpoolError::Totals { .. })));
+        short.write_chunk(0, first).expect("add");
+        assert!(matches!(short.finish(*totals), Err(SpoolError::TotalsMismatch { .. })));
         let mut flipped = spool();
         for part in &parts {
             if let Part::Chunk { number, pairs } = part {
                 let mut pairs = pairs.clone();
                 *pairs.last_mut().expect("a byte") ^= u8::from(*number == 1);
-                flipped.add(*number, &pairs).expect("add");
+                flipped.write_chunk(*number, &pairs).expect("add");
             }
         }
-        assert!(matches!(flipped.finish(*totals), Err(SpoolError::Totals { .. })));
+        assert!(matches!(flipped.finish(*totals), Err(SpoolError::TotalsMismatch { .. })));
         assert_eq!(delete_other_epochs(store.db(), GROUP, replica.state().epoch()).expect("scan"), 0);
         assert_eq!(contents(&replica.state()).len(), 3);
     }

@@ -1,4 +1,4 @@
-//! One RocksDB for all groups of a process.
+//! The RocksDB store that all Raft groups of a process share.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -11,16 +11,16 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use crate::config::StoreOptions;
-use crate::db::{Db, Family, after_prefix};
-use crate::error::{NO_ROOM, StoreError};
+use crate::db::{Db, Family, prefix_end};
+use crate::error::{ENOSPC_MESSAGE, StoreError};
 use crate::keyspace::Epochs;
-use crate::periodic::Periodic;
-use crate::reclaim::Reclaiming;
+use crate::periodic::PeriodicThread;
+use crate::reclaim::ReclaimThread;
 use crate::wal_mark;
 use crate::wal_sync::{SyncCounters, WalSync};
 
-/// The store of a process. Cheap to clone. It closes when the last clone, the [`Host`], its groups
-/// and every [`Keyspace`] are gone; then the same folder can be opened again.
+/// The store of a process. Cheap to clone. It closes once all clones, the [`Host`], its groups and every [`Keyspace`]
+/// are dropped. Only then can the directory be reopened.
 ///
 /// [`Host`]: crate::Host
 /// [`Keyspace`]: crate::Keyspace
@@ -30,136 +30,143 @@ pub struct Store {
 }
 
 struct Inner {
-    // Dropped first, in this order: their threads hold what follows.
-    _mark: Periodic,
+    // Field order matters: the first 3 fields own threads that hold references to later fields.
+    _sync_mark_thread: PeriodicThread,
     wal: Arc<WalSync>,
-    _reclaiming: Reclaiming,
+    _reclaim_thread: ReclaimThread,
     epochs: Epochs,
     db: Arc<Db>,
     path: PathBuf,
-    /// Why nothing new is to be written.
-    hold: Mutex<Option<Arc<Hold>>>,
+    /// Set while the store must reject new writes.
+    read_only: Mutex<Option<Arc<ReadOnlyMode>>>,
 }
 
-/// Nothing new is to be written for now, because the disk is not well. Reads go on.
+/// A temporary mode in which the store rejects new writes because the disk is unhealthy. Reads continue.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Hold {
-    /// What is wrong, in words for whoever wants to write.
-    pub why: String,
-    /// Not even what other leaders send is taken: there is no room for it.
-    pub takes_no_appends: bool,
+pub struct ReadOnlyMode {
+    /// The error message for rejected writes.
+    pub reason: String,
+    /// Whether entries replicated from other leaders are rejected too, because the disk cannot store them.
+    pub rejects_appends: bool,
 }
 
-/// How the disk does.
+/// The state of the store's disk I/O.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DiskState {
-    /// How long an fsync has been under way that has not returned yet.
+    /// How long the current fsync has been running, if there is one.
     pub syncing_for: Option<Duration>,
-    /// Why an earlier write or fsync failed. That does not pass until the store is opened anew.
+    /// The error from an earlier write or fsync. It persists until the store is reopened.
     pub failure: Option<String>,
 }
 
-/// Pause between two looks whether everybody has let go of a store.
-const CLOSE_LOOK: Duration = Duration::from_millis(20);
+const CLOSE_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// See [`Store::closing`].
-pub struct Closing {
-    open: Weak<()>,
+/// Waits for a store to close. See [`Store::close_watcher`].
+pub struct CloseWatcher {
+    open_token: Weak<()>,
 }
 
-/// Sizes and counts, for metrics. Bytes, unless the name says otherwise.
+/// Store statistics for metrics. Sizes are in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct StoreStats {
-    /// Writes that are not yet in sorted files.
+    /// The size of all memtables.
     pub memtables: u64,
-    /// Blocks held in memory.
+    /// The memory used by the block cache.
     pub block_cache: u64,
-    /// Sorted files on disk.
+    /// The size of all SST files.
     pub tables: u64,
-    /// What compactions have still to rewrite, estimated.
+    /// The estimated bytes that pending compactions have to rewrite.
     pub compaction_pending: u64,
-    /// Writes are being slowed down, or stopped.
+    /// Whether RocksDB is delaying or stopping writes.
     pub writes_stalled: bool,
-    /// The thread that syncs the write-ahead log.
+    /// The counters of the write-ahead log sync thread.
     pub sync: SyncCounters,
 }
 
 impl Store {
-    /// Opens the store in a folder, and creates it if there is none.
+    /// Opens the store in the directory `path`, creating it if necessary.
     ///
-    /// What a power cut has taken of the end of the write-ahead log is dropped, with what followed; nothing of it was
-    /// acknowledged. Any other damage is an error, see [`StoreError::is_damage`].
+    /// If a power failure lost part of the unsynced tail of the write-ahead log, the log is truncated there. None of
+    /// that data was acknowledged. Any other corruption is an error (see [`StoreError::is_corruption`]).
     pub fn open(path: &Path, options: StoreOptions) -> Result<Self, StoreError> {
         let db = Arc::new(Db::open(path, &options)?);
         let wal = Arc::new(WalSync::start(db.clone()).map_err(|_| StoreError::Closed)?);
-        let _mark = wal_mark::keep(db.clone(), wal.clone()).map_err(|_| StoreError::Closed)?;
-        let _reclaiming = Reclaiming::start(db.clone()).map_err(|_| StoreError::Closed)?;
+        let _sync_mark_thread = wal_mark::start_updater(db.clone(), wal.clone()).map_err(|_| StoreError::Closed)?;
+        let _reclaim_thread = ReclaimThread::start(db.clone()).map_err(|_| StoreError::Closed)?;
         let epochs = Epochs::new(db.clone());
-        let inner = Inner { _mark, wal, _reclaiming, epochs, db, path: path.to_owned(), hold: Mutex::default() };
+        let inner = Inner {
+            _sync_mark_thread,
+            wal,
+            _reclaim_thread,
+            epochs,
+            db,
+            path: path.to_owned(),
+            read_only: Mutex::default(),
+        };
         Ok(Self { inner: Arc::new(inner) })
     }
 
-    /// The folder.
+    /// The store's directory.
     pub fn path(&self) -> &Path {
         &self.inner.path
     }
 
-    /// Reads a value of this process.
+    /// Reads a local (non-replicated) value.
     pub fn local_get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         self.inner.db.get(Family::Local, key)
     }
 
-    /// The keys of this process that begin with `prefix`, with their values.
+    /// Returns the local keys that start with `prefix`, with their values.
     pub fn local_scan(&self, prefix: &[u8]) -> Result<BTreeMap<Vec<u8>, Vec<u8>>, StoreError> {
-        let mut found = self.inner.db.range(Family::Local, prefix, &after_prefix(prefix));
+        let mut iter = self.inner.db.range(Family::Local, prefix, &prefix_end(prefix));
         let mut pairs = BTreeMap::new();
-        found.seek_to_first();
-        while let Some((key, value)) = found.item() {
+        iter.seek_to_first();
+        while let Some((key, value)) = iter.item() {
             pairs.insert(key.to_vec(), value.to_vec());
-            found.next();
+            iter.next();
         }
-        found.status().map_err(|source| self.inner.db.read_failed(source))?;
+        iter.status().map_err(|source| self.inner.db.read_error(source))?;
         Ok(pairs)
     }
 
-    /// Writes a value of this process, and returns when it is on disk. Blocks.
+    /// Writes a local value, and blocks until it is durable.
     pub fn local_put_sync(&self, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
         let mut batch = WriteBatch::default();
         batch.put_cf(self.inner.db.family(Family::Local), key, value);
         self.write_synced(batch)
     }
 
-    /// Deletes a value of this process, and returns when that is on disk. Blocks.
+    /// Deletes a local value, and blocks until the deletion is durable.
     pub fn local_delete_sync(&self, key: &[u8]) -> Result<(), StoreError> {
         let mut batch = WriteBatch::default();
         batch.delete_cf(self.inner.db.family(Family::Local), key);
         self.write_synced(batch)
     }
 
-    /// Writes, and returns when that is on disk. Blocks.
+    /// Writes a batch, and blocks until it is durable.
     pub(crate) fn write_synced(&self, batch: WriteBatch) -> Result<(), StoreError> {
         self.inner.db.write(batch)?;
         self.inner.wal.wait_blocking().map_err(|error| StoreError::SyncFailed(error.to_string()))
     }
 
-    /// The first damage that was found in what the store holds, in words: by a check, a replica or the scrub. Once there it
-    /// does not change any more.
-    pub fn damage(&self) -> watch::Receiver<Option<String>> {
-        self.inner.db.damage().watch()
+    /// Subscribes to the message of the first corruption that a read, a replica or the checksum scrub detects. Once
+    /// set, it never changes.
+    pub fn corruption(&self) -> watch::Receiver<Option<String>> {
+        self.inner.db.corruption().watch()
     }
 
-    /// Tells when everybody has let go of the store. Holding it does not keep the store open.
-    pub fn closing(&self) -> Closing {
-        Closing { open: self.inner.db.open_until() }
+    /// Returns a handle for waiting until the store is closed. It does not keep the store open.
+    pub fn close_watcher(&self) -> CloseWatcher {
+        CloseWatcher { open_token: self.inner.db.open_token() }
     }
 
-    /// Sizes and counts as they are now.
+    /// Returns the current statistics.
     pub fn stats(&self) -> StoreStats {
         let sum = |property: &str| {
-            let of = |family| self.inner.db.raw().property_int_value_cf(self.inner.db.family(family), property);
-            Family::ALL.into_iter().filter_map(|family| of(family).ok().flatten()).sum()
+            let read = |family| self.inner.db.raw().property_int_value_cf(self.inner.db.family(family), property);
+            Family::ALL.into_iter().filter_map(|family| read(family).ok().flatten()).sum()
         };
-        let whole =
+        let db_property =
             |property: &str| self.inner.db.raw().property_int_value(property).ok().flatten().unwrap_or_default();
         StoreStats {
             memtables: sum("rocksdb.cur-size-all-mem-tables"),
@@ -174,31 +181,35 @@ impl Store {
                 .unwrap_or_default(),
             tables: sum("rocksdb.total-sst-files-size"),
             compaction_pending: sum("rocksdb.estimate-pending-compaction-bytes"),
-            writes_stalled: whole("rocksdb.is-write-stopped") > 0 || whole("rocksdb.actual-delayed-write-rate") > 0,
+            writes_stalled: db_property("rocksdb.is-write-stopped") > 0
+                || db_property("rocksdb.actual-delayed-write-rate") > 0,
             sync: self.inner.wal.counters(),
         }
     }
 
-    /// How the disk does.
-    pub fn disk(&self) -> DiskState {
-        DiskState { syncing_for: self.inner.wal.under_way(), failure: self.failure() }
+    /// Returns the duration of any running fsync, and any earlier I/O failure.
+    pub fn disk_state(&self) -> DiskState {
+        DiskState { syncing_for: self.inner.wal.syncing_for(), failure: self.failure() }
     }
 
     fn failure(&self) -> Option<String> {
         self.inner.db.failure().or_else(|| self.inner.wal.failure())
     }
 
-    /// Why nothing new is to be written now. After a failed write or sync that is so for good: what is read back may not be on
-    /// disk, so that not even an entry that is there already may be said to be kept.
-    pub(crate) fn hold(&self) -> Option<Arc<Hold>> {
-        if let Some(why) = self.failure() {
-            return Some(Arc::new(Hold { why: StoreError::SyncFailed(why).to_string(), takes_no_appends: true }));
+    /// Returns the read-only mode, if it is active. After a failed write or sync it is permanent: readable data may not
+    /// be durable, so not even an existing entry may be acknowledged.
+    pub(crate) fn read_only(&self) -> Option<Arc<ReadOnlyMode>> {
+        if let Some(reason) = self.failure() {
+            return Some(Arc::new(ReadOnlyMode {
+                reason: StoreError::SyncFailed(reason).to_string(),
+                rejects_appends: true,
+            }));
         }
-        self.inner.hold.lock().clone()
+        self.inner.read_only.lock().clone()
     }
 
-    pub(crate) fn set_hold(&self, hold: Option<Hold>) {
-        *self.inner.hold.lock() = hold.map(Arc::new);
+    pub(crate) fn set_read_only(&self, mode: Option<ReadOnlyMode>) {
+        *self.inner.read_only.lock() = mode.map(Arc::new);
     }
 
     pub(crate) fn db(&self) -> &Arc<Db> {
@@ -217,23 +228,23 @@ impl Store {
 // === impl DiskState ===
 
 impl DiskState {
-    /// A write or fsync has failed because there was no room on the disk.
-    pub fn lacks_room(&self) -> bool {
-        self.failure.as_ref().is_some_and(|why| why.contains(NO_ROOM))
+    /// Whether a write or fsync has failed because the disk was full.
+    pub fn is_disk_full(&self) -> bool {
+        self.failure.as_ref().is_some_and(|reason| reason.contains(ENOSPC_MESSAGE))
     }
 }
 
-// === impl Closing ===
+// === impl CloseWatcher ===
 
-impl Closing {
-    /// Returns true once the store is closed, false if it is not in time.
-    pub async fn closed(&self, limit: Duration) -> bool {
-        let deadline = Instant::now() + limit;
-        while self.open.strong_count() > 0 {
+impl CloseWatcher {
+    /// Waits for the store to close. Returns `false` on timeout.
+    pub async fn wait_closed(&self, timeout: Duration) -> bool {
+        let deadline = Instant::now() + timeout;
+        while self.open_token.strong_count() > 0 {
             if Instant::now() >= deadline {
                 return false;
             }
-            sleep(CLOSE_LOOK).await;
+            sleep(CLOSE_POLL_INTERVAL).await;
         }
         true
     }
@@ -245,15 +256,15 @@ mod tests {
 
     #[test]
     fn local_values_survive_a_restart() {
-        let folder = tempfile::tempdir().expect("folder");
+        let dir = tempfile::tempdir().expect("temp dir");
         {
-            let store = Store::open(folder.path(), StoreOptions::default()).expect("open");
+            let store = Store::open(dir.path(), StoreOptions::default()).expect("open");
             store.local_put_sync(b"id", b"7").expect("put");
             store.local_put_sync(b"old", b"1").expect("put");
             store.local_delete_sync(b"old").expect("delete");
             assert!(store.stats().sync.served >= 3);
         }
-        let store = Store::open(folder.path(), StoreOptions::default()).expect("open again");
+        let store = Store::open(dir.path(), StoreOptions::default()).expect("open again");
         assert_eq!(store.local_get(b"id").expect("get").as_deref(), Some(b"7".as_slice()));
         assert_eq!(store.local_get(b"old").expect("get"), None);
         assert_eq!(store.local_scan(b"i").expect("scan"), [(b"id".to_vec(), b"7".to_vec())].into());

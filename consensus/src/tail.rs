@@ -1,4 +1,4 @@
-//! The end of a replica's log, kept in memory for readers on other threads.
+//! Keeps a replica's last log position and latest membership in memory, for readers on other threads.
 
 use std::sync::Arc;
 
@@ -6,10 +6,10 @@ use parking_lot::RwLock;
 
 use crate::types::{LogPosition, Membership, Tail};
 
-/// A membership and the entry that holds it.
-type Placed = (LogPosition, Arc<Membership>);
+/// A membership and its log position.
+type MembershipEntry = (LogPosition, Arc<Membership>);
 
-/// What [`Tail`] is read from.
+/// The shared, mutable state behind [`Tail`].
 #[derive(Default)]
 pub struct TailCell {
     state: RwLock<State>,
@@ -18,12 +18,12 @@ pub struct TailCell {
 #[derive(Default)]
 struct State {
     last: Option<LogPosition>,
-    /// The newest applied membership, then those of later entries, which may leave the log again.
-    memberships: Vec<Placed>,
+    /// The last applied membership, followed by those in later entries, which may still be truncated.
+    memberships: Vec<MembershipEntry>,
 }
 
 impl TailCell {
-    /// The end of the log as it is now.
+    /// Returns the current tail.
     pub fn read(&self) -> Tail {
         let state = self.state.read();
         let (membership_at, membership) = match state.memberships.last() {
@@ -33,40 +33,39 @@ impl TailCell {
         Tail { last: state.last, membership, membership_at }
     }
 
-    /// The last entry alone.
+    /// Returns only the last log position.
     pub fn last(&self) -> Option<LogPosition> {
         self.state.read().last
     }
 
-    /// The replica starts with this.
-    pub fn reset(&self, last: Option<LogPosition>, memberships: Vec<Placed>) {
+    /// Initializes the tail when the replica starts.
+    pub fn reset(&self, last: Option<LogPosition>, memberships: Vec<MembershipEntry>) {
         *self.state.write() = State { last, memberships };
     }
 
-    /// Entries were appended.
-    pub fn appended(&self, last: LogPosition, memberships: Vec<Placed>) {
+    /// Records that entries up to `last` were appended, including these membership entries.
+    pub fn appended(&self, last: LogPosition, memberships: Vec<MembershipEntry>) {
         let mut state = self.state.write();
         state.last = Some(last);
         state.memberships.extend(memberships);
     }
 
-    /// The entries after this one left the log.
+    /// Records that the entries after `after` were removed.
     pub fn truncated(&self, after: Option<LogPosition>) {
         let mut state = self.state.write();
         state.last = after;
         state.memberships.retain(|(at, _)| after.is_some_and(|after| at.index <= after.index));
     }
 
-    /// An entry with a membership was applied: it cannot leave the log any more, and those before
-    /// it are history.
+    /// Records that the membership at `at` was applied. It can no longer be truncated, so earlier ones are dropped.
     pub fn membership_applied(&self, at: LogPosition) {
-        self.state.write().memberships.retain(|(placed, _)| placed.index >= at.index);
+        self.state.write().memberships.retain(|(position, _)| position.index >= at.index);
     }
 
-    /// A snapshot up to `at` took the place of the log's beginning.
-    pub fn installed(&self, at: LogPosition, membership: Option<Placed>) {
+    /// Records that a snapshot replaced the log up to `at`.
+    pub fn snapshot_installed(&self, at: LogPosition, membership: Option<MembershipEntry>) {
         let mut state = self.state.write();
-        state.memberships.retain(|(placed, _)| placed.index > at.index);
+        state.memberships.retain(|(position, _)| position.index > at.index);
         if let Some(membership) = membership {
             state.memberships.insert(0, membership);
         }
@@ -75,7 +74,7 @@ impl TailCell {
         }
     }
 
-    /// The log was cut up to `at`, which may be all of it.
+    /// Records that the log was purged up to `at`, possibly leaving it empty.
     pub fn purged(&self, at: LogPosition) {
         let mut state = self.state.write();
         if state.last.is_none_or(|last| last.index < at.index) {
@@ -94,43 +93,46 @@ mod tests {
         LogPosition { term, index }
     }
 
-    fn of(voter: u64) -> Arc<Membership> {
+    fn single_voter(voter: u64) -> Arc<Membership> {
         Arc::new(Membership { configs: vec![BTreeSet::from([voter])], learners: BTreeSet::new() })
     }
 
     #[test]
-    fn a_truncated_membership_gives_way_to_the_one_before() {
+    fn truncation_restores_the_previous_membership() {
         let tail = TailCell::default();
-        tail.appended(at(1, 0), vec![(at(1, 0), of(1))]);
+        tail.appended(at(1, 0), vec![(at(1, 0), single_voter(1))]);
         tail.membership_applied(at(1, 0));
-        tail.appended(at(1, 5), vec![(at(1, 4), of(2))]);
+        tail.appended(at(1, 5), vec![(at(1, 4), single_voter(2))]);
         assert_eq!(tail.read().membership_at, Some(at(1, 4)));
         tail.truncated(Some(at(1, 3)));
-        let read = tail.read();
-        assert_eq!(read.last, Some(at(1, 3)));
-        assert_eq!(read.membership_at, Some(at(1, 0)));
-        assert_eq!(read.membership, Some(of(1)));
+        let current = tail.read();
+        assert_eq!(current.last, Some(at(1, 3)));
+        assert_eq!(current.membership_at, Some(at(1, 0)));
+        assert_eq!(current.membership, Some(single_voter(1)));
     }
 
     #[test]
-    fn an_applied_membership_makes_earlier_ones_history() {
+    fn applied_membership_supersedes_earlier_ones() {
         let tail = TailCell::default();
-        tail.appended(at(1, 9), vec![(at(1, 0), of(1)), (at(1, 4), of(2)), (at(1, 7), of(3))]);
+        tail.appended(
+            at(1, 9),
+            vec![(at(1, 0), single_voter(1)), (at(1, 4), single_voter(2)), (at(1, 7), single_voter(3))],
+        );
         tail.membership_applied(at(1, 4));
         tail.truncated(Some(at(1, 5)));
-        assert_eq!(tail.read().membership, Some(of(2)));
+        assert_eq!(tail.read().membership, Some(single_voter(2)));
     }
 
     #[test]
-    fn a_snapshot_moves_the_tail_forward_and_never_back() {
+    fn snapshot_only_moves_the_tail_forward() {
         let tail = TailCell::default();
-        tail.appended(at(1, 3), vec![(at(1, 0), of(1))]);
-        tail.installed(at(2, 9), Some((at(2, 6), of(2))));
+        tail.appended(at(1, 3), vec![(at(1, 0), single_voter(1))]);
+        tail.snapshot_installed(at(2, 9), Some((at(2, 6), single_voter(2))));
         assert_eq!(tail.read().last, Some(at(2, 9)));
-        assert_eq!(tail.read().membership, Some(of(2)));
+        assert_eq!(tail.read().membership, Some(single_voter(2)));
         tail.purged(at(2, 9));
         tail.appended(at(2, 12), vec![]);
-        tail.installed(at(2, 10), Some((at(2, 6), of(2))));
+        tail.snapshot_installed(at(2, 10), Some((at(2, 6), single_voter(2))));
         assert_eq!(tail.read().last, Some(at(2, 12)));
     }
 }

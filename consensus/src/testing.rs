@@ -1,4 +1,4 @@
-//! A machine for unit tests, and the Raft library's own tests of a store.
+//! Unit test helpers, and a run of openraft's storage test suite.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -12,34 +12,34 @@ use crate::config::StoreOptions;
 use crate::error::MachineError;
 use crate::keyspace::Keyspace;
 use crate::log_store::LogStore;
-use crate::machine::{Machine, Transition};
+use crate::machine::{StateMachine, Transition};
+use crate::machine_adapter::StateMachineAdapter;
 use crate::raft_types::Types;
 use crate::replica::Replica;
-use crate::state_machine::StateMachine;
 use crate::store::Store;
 use crate::types::{GroupId, LogPosition};
 
-/// Keeps what it is told. A command `key=value` sets a key, `key` deletes it.
+/// A state machine that records its callbacks. The command `key=value` sets a key, and `key` deletes it.
 #[derive(Default)]
-pub(crate) struct Recorder {
-    pub(crate) seen: Mutex<Seen>,
+pub(crate) struct RecordingMachine {
+    pub(crate) recorded: Mutex<Recording>,
 }
 
-/// What a [`Recorder`] was told.
+/// The state that a [`RecordingMachine`] builds from its callbacks.
 #[derive(Default)]
-pub(crate) struct Seen {
-    /// Commands in the log that are not applied.
+pub(crate) struct Recording {
+    /// The commands that are in the log but not yet applied, by index.
     pub(crate) overlay: BTreeMap<u64, Vec<u8>>,
     pub(crate) applied: Option<LogPosition>,
     pub(crate) loads: usize,
     pub(crate) state: Option<Keyspace>,
 }
 
-impl Machine for Recorder {
+impl StateMachine for RecordingMachine {
     fn load(&self, state: &Keyspace) -> Result<(), MachineError> {
-        let mut seen = self.seen.lock();
-        seen.loads += 1;
-        seen.state = Some(state.clone());
+        let mut recorded = self.recorded.lock();
+        recorded.loads += 1;
+        recorded.state = Some(state.clone());
         Ok(())
     }
 
@@ -53,35 +53,39 @@ impl Machine for Recorder {
     }
 
     fn appended(&self, at: LogPosition, command: &[u8]) {
-        self.seen.lock().overlay.insert(at.index, command.to_vec());
+        self.recorded.lock().overlay.insert(at.index, command.to_vec());
     }
 
     fn truncated(&self, after_index: u64) {
-        self.seen.lock().overlay.split_off(&(after_index + 1));
+        self.recorded.lock().overlay.split_off(&(after_index + 1));
     }
 
     fn applied(&self, at: LogPosition) {
-        let mut seen = self.seen.lock();
-        seen.overlay = seen.overlay.split_off(&(at.index + 1));
-        seen.applied = Some(at);
+        let mut recorded = self.recorded.lock();
+        recorded.overlay = recorded.overlay.split_off(&(at.index + 1));
+        recorded.applied = Some(at);
     }
 }
 
-/// One replica without the network.
-pub(crate) fn replica(store: &Store, group: u64, machine: Arc<Recorder>) -> (Arc<Replica>, LogStore, StateMachine) {
+/// Opens a replica's storage, without networking.
+pub(crate) fn replica(
+    store: &Store,
+    group: u64,
+    machine: Arc<RecordingMachine>,
+) -> (Arc<Replica>, LogStore, StateMachineAdapter) {
     let replica = Replica::open(store.clone(), GroupId(group), machine).expect("open the replica");
     let log = LogStore::new(replica.clone());
-    let (state_machine, _) = StateMachine::open(replica.clone()).expect("open the state machine");
+    let (state_machine, _) = StateMachineAdapter::open(replica.clone()).expect("open the state machine");
     (replica, log, state_machine)
 }
 
-pub(crate) fn store(folder: &TempDir) -> Store {
-    Store::open(folder.path(), StoreOptions::default()).expect("open the store")
+pub(crate) fn store(dir: &TempDir) -> Store {
+    Store::open(dir.path(), StoreOptions::default()).expect("open the store")
 }
 
-/// Bytes that compression does not make fewer; the same for the same seed.
-pub(crate) fn noise(seed: u64, length: usize) -> Vec<u8> {
-    let word = |at: u64| xxhash_rust::xxh3::xxh3_64_with_seed(&at.to_le_bytes(), seed).to_le_bytes();
+/// Returns incompressible bytes that are deterministic for a seed.
+pub(crate) fn random_bytes(seed: u64, length: usize) -> Vec<u8> {
+    let word = |index: u64| xxhash_rust::xxh3::xxh3_64_with_seed(&index.to_le_bytes(), seed).to_le_bytes();
     (0..).flat_map(word).take(length).collect()
 }
 
@@ -96,18 +100,18 @@ pub(crate) fn contents(state: &Keyspace) -> BTreeMap<Vec<u8>, Vec<u8>> {
     all
 }
 
-struct Builder;
+struct SuiteStoreBuilder;
 
-impl StoreBuilder<Types, LogStore, StateMachine, (TempDir, Store)> for Builder {
-    async fn build(&self) -> Result<((TempDir, Store), LogStore, StateMachine), openraft::StorageError<Types>> {
-        let folder = tempfile::tempdir().expect("folder");
-        let store = store(&folder);
-        let (_, log, state_machine) = replica(&store, 7, Arc::new(Recorder::default()));
-        Ok(((folder, store), log, state_machine.with_gaps()))
+impl StoreBuilder<Types, LogStore, StateMachineAdapter, (TempDir, Store)> for SuiteStoreBuilder {
+    async fn build(&self) -> Result<((TempDir, Store), LogStore, StateMachineAdapter), openraft::StorageError<Types>> {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let store = store(&dir);
+        let (_, log, state_machine) = replica(&store, 7, Arc::new(RecordingMachine::default()));
+        Ok(((dir, store), log, state_machine.with_gaps()))
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_raft_library_accepts_this_store() {
-    Suite::test_all(Builder).await.expect("suite");
+async fn store_passes_the_openraft_test_suite() {
+    Suite::test_all(SuiteStoreBuilder).await.expect("suite");
 }

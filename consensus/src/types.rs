@@ -1,4 +1,4 @@
-//! The words of this crate's interface: ids, log positions, memberships.
+//! The basic types of this crate's API: IDs, log positions and memberships.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -6,62 +6,61 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-/// One process of the cluster. Ids are given out once and never used again.
+/// Identifies a process in the cluster. IDs are never reused.
 pub type NodeId = u64;
 
-/// One Raft group: 0 is the meta group, a shard's group is 1 + its number.
+/// Identifies a Raft group. 0 is the meta group, and shard N is group N + 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct GroupId(pub u64);
 
-/// A Raft log id. A term has one leader at most, so term and index name one entry for ever.
+/// A Raft log ID. A term has at most one leader, so the term and index uniquely identify an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct LogPosition {
     /// The term of the leader that proposed the entry.
     pub term: u64,
-    /// The place of the entry in the log, from 0.
+    /// The entry's zero-based index in the log.
     pub index: u64,
 }
 
-/// Who belongs to a group.
+/// The voters and learners of a group.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Membership {
-    /// The sets of voters: one, or two while the membership changes. A decision needs a majority
-    /// of each.
+    /// The voter sets: one normally, and two during joint consensus. A quorum needs a majority of each.
     pub configs: Vec<BTreeSet<NodeId>>,
-    /// Replicas that receive the log and have no vote.
+    /// Replicas that receive the log but do not vote.
     pub learners: BTreeSet<NodeId>,
 }
 
-/// The end of a replica's log, applied or not.
+/// The end of a replica's log, including unapplied entries.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Tail {
-    /// The newest entry.
+    /// The position of the last entry.
     pub last: Option<LogPosition>,
     /// The newest membership.
     pub membership: Option<Arc<Membership>>,
-    /// The entry that holds the newest membership.
+    /// The log position of the newest membership.
     pub membership_at: Option<LogPosition>,
 }
 
-/// What a replica does in its group.
+/// A replica's Raft role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Role {
-    /// Receives the log, has no vote.
+    /// Receives the log but does not vote.
     Learner,
     /// Receives the log from the leader, and votes.
     Follower,
-    /// Asks the others for their votes.
+    /// Requests votes to become the leader.
     Candidate,
-    /// Writes the log.
+    /// Accepts writes and replicates the log.
     Leader,
-    /// Does nothing any more.
+    /// Has shut down or failed.
     Stopped,
 }
 
 // === impl GroupId ===
 
 impl GroupId {
-    /// The group that decides the catalog.
+    /// The group that replicates the catalog (the cluster metadata).
     pub const META: Self = Self(0);
 }
 
@@ -82,18 +81,17 @@ impl fmt::Display for LogPosition {
 // === impl Membership ===
 
 impl Membership {
-    /// All voters, of both sets while the membership changes.
+    /// Returns the union of all voter sets.
     pub fn voters(&self) -> BTreeSet<NodeId> {
         self.configs.iter().flatten().copied().collect()
     }
 
-    /// A change of voters has begun and is not finished.
+    /// Whether a voter change is in progress (joint consensus).
     pub fn is_joint(&self) -> bool {
         self.configs.len() > 1
     }
 
-    /// `nodes` are a majority of the voters, in both sets while the membership changes.
-    /// Without any voter there is no majority.
+    /// Whether `nodes` contains a majority of every voter set. Always `false` if there are no voters.
     pub fn is_majority(&self, nodes: &BTreeSet<NodeId>) -> bool {
         !self.configs.is_empty()
             && self.configs.iter().all(|config| config.intersection(nodes).count() > config.len() / 2)
@@ -112,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_joint_majority_needs_both_halves() {
+    fn joint_majority_needs_both_voter_sets() {
         let joint = Membership {
             configs: vec![BTreeSet::from([1, 2, 3]), BTreeSet::from([3, 4, 5])],
             learners: BTreeSet::new(),

@@ -1,63 +1,62 @@
-//! Reads the files of RocksDB's write-ahead log, to see what a power cut has taken from them.
+//! Parses RocksDB's write-ahead log (WAL) files to detect data lost in a power failure.
 //!
-//! A file is a row of blocks of 32 KiB, and a block a row of fragments: a checksum (4 bytes), a length (2 bytes), a kind
-//! (1 byte), then the content. A record is one fragment, or several one after another. A block's last bytes are zeros if no
-//! header fits there.
+//! A file is a sequence of 32 KiB blocks, and a block is a sequence of fragments: a checksum (4 bytes), a length (2
+//! bytes), a kind (1 byte), then the payload. A record consists of one or more consecutive fragments. The end of a
+//! block is padded with zeros if no header fits there.
 //!
-//! What was appended and not synced may come back as zeros after a power cut, although what was appended after it is there:
-//! the file system had written its length, and the disk some of its sectors. RocksDB passes over a fragment whose header is
-//! blank as if nothing had been there, and goes on with the next block.
+//! After a power failure, unsynced data may read as zeros even though later data is intact, because the file's length
+//! and only some of its sectors reached the disk. This module calls that a *hole*. RocksDB silently skips a fragment
+//! with a zeroed header and continues with the next block.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-/// A file of the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct LogFile {
+pub(crate) struct WalFile {
     /// Later files have higher numbers.
     pub(crate) number: u64,
     pub(crate) path: PathBuf,
 }
 
-/// What is in a file of the log.
+/// The result of scanning a WAL file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct Contents {
-    /// Where the last whole record ends, of those before what is blank.
-    pub(crate) whole: u64,
-    /// Where the first fragment ends that is lost because the disk never had some of its sectors.
-    pub(crate) blank: Option<u64>,
-    /// The file before this one, and how long it was when this one was begun.
-    pub(crate) before: Option<(u64, u64)>,
+pub(crate) struct WalScan {
+    /// The end offset of the last complete record before any hole.
+    pub(crate) valid_end: u64,
+    /// The end offset of the first fragment that is lost because some of its sectors never reached the disk.
+    pub(crate) hole_end: Option<u64>,
+    /// The number of the previous WAL file, and its length when this file was created.
+    pub(crate) predecessor: Option<(u64, u64)>,
 }
 
-/// Which fragments are compared with their checksums.
+/// Which fragments have their checksums verified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Checked {
-    /// Those in which a sector is blank, which a record may well have.
+enum ChecksumScope {
+    /// Only fragments with a zeroed sector, which a valid record can also contain.
     Suspicious,
     All,
 }
 
-const BLOCK: usize = 32 << 10;
-const HEADER: usize = 7;
+const BLOCK_BYTES: usize = 32 << 10;
+const HEADER_BYTES: usize = 7;
 
-/// The smallest piece that a disk writes whole or not at all.
-const SECTOR: usize = 512;
+/// The unit that a disk writes atomically.
+const SECTOR_BYTES: usize = 512;
 
-/// Kinds of fragments after which a record goes on.
-const FIRST: u8 = 2;
-const MIDDLE: u8 = 3;
-/// The fragment that tells of the file before.
-const BEFORE: u8 = 130;
+/// The fragment kinds that do not end a record.
+const KIND_FIRST: u8 = 2;
+const KIND_MIDDLE: u8 = 3;
+/// The fragment kind that describes the previous WAL file.
+const KIND_PREDECESSOR: u8 = 130;
 
-// === impl LogFile ===
+// === impl WalFile ===
 
-impl LogFile {
-    /// All files of the log in a folder, the oldest first.
-    pub(crate) fn all(folder: &Path) -> io::Result<Vec<Self>> {
+impl WalFile {
+    /// Lists the WAL files in `dir`, oldest first.
+    pub(crate) fn list(dir: &Path) -> io::Result<Vec<Self>> {
         let mut files = Vec::new();
-        for entry in fs::read_dir(folder)? {
+        for entry in fs::read_dir(dir)? {
             let path = entry?.path();
             let number = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".log")?.parse().ok());
             files.extend(number.map(|number| Self { number, path }));
@@ -70,64 +69,66 @@ impl LogFile {
         Ok(fs::metadata(&self.path)?.len())
     }
 
-    /// Reads the file up to what is blank, or cannot be read for another reason: that is for RocksDB to judge.
-    pub(crate) fn read(&self) -> io::Result<Contents> {
-        let found = contents(File::open(&self.path)?, Checked::Suspicious)?;
-        if found.blank.is_none() {
-            return Ok(found);
+    /// Scans the file up to the first hole or otherwise unreadable fragment. The latter is left for RocksDB to handle.
+    pub(crate) fn scan(&self) -> io::Result<WalScan> {
+        let scan = scan_fragments(File::open(&self.path)?, ChecksumScope::Suspicious)?;
+        if scan.hole_end.is_none() {
+            return Ok(scan);
         }
-        // A length that is wrong leads astray. So nothing is called blank unless all before it is as it was written.
-        contents(File::open(&self.path)?, Checked::All)
+        // A corrupt length would misalign the scan, so report a hole only if every earlier checksum is valid.
+        scan_fragments(File::open(&self.path)?, ChecksumScope::All)
     }
 }
 
-fn contents(mut file: impl Read, checked: Checked) -> io::Result<Contents> {
-    let mut found = Contents::default();
-    let mut block = Vec::with_capacity(BLOCK);
-    let mut start = 0;
+fn scan_fragments(mut file: impl Read, scope: ChecksumScope) -> io::Result<WalScan> {
+    let mut scan = WalScan::default();
+    let mut block = Vec::with_capacity(BLOCK_BYTES);
+    let mut block_start = 0;
     loop {
         block.clear();
-        file.by_ref().take(BLOCK as u64).read_to_end(&mut block)?;
-        let mut at = 0;
-        while let Some((header, rest)) = block[at..].split_first_chunk::<HEADER>() {
+        file.by_ref().take(BLOCK_BYTES as u64).read_to_end(&mut block)?;
+        let mut offset = 0;
+        while let Some((header, rest)) = block[offset..].split_first_chunk::<HEADER_BYTES>() {
             let [c0, c1, c2, c3, l0, l1, kind] = *header;
-            // Cut off by the end of the file, or no length at all.
-            let Some(content) = rest.get(..usize::from(u16::from_le_bytes([l0, l1]))) else { return Ok(found) };
-            let end = at + HEADER + content.len();
-            let blank = lacks_a_sector(&block, at, end);
-            if (blank || checked == Checked::All) && u32::from_le_bytes([c0, c1, c2, c3]) != checksum(kind, content) {
-                found.blank = blank.then_some(start + end as u64);
-                return Ok(found);
+            // The fragment is truncated by the end of the file, or its length is invalid.
+            let Some(content) = rest.get(..usize::from(u16::from_le_bytes([l0, l1]))) else { return Ok(scan) };
+            let end = offset + HEADER_BYTES + content.len();
+            let zeroed = has_zeroed_sector(&block, offset, end);
+            if (zeroed || scope == ChecksumScope::All)
+                && u32::from_le_bytes([c0, c1, c2, c3]) != checksum(kind, content)
+            {
+                scan.hole_end = zeroed.then_some(block_start + end as u64);
+                return Ok(scan);
             }
-            if kind == BEFORE {
-                found.before = before(content);
+            if kind == KIND_PREDECESSOR {
+                scan.predecessor = parse_predecessor(content);
             }
-            if kind != FIRST && kind != MIDDLE {
-                found.whole = start + end as u64;
+            if kind != KIND_FIRST && kind != KIND_MIDDLE {
+                scan.valid_end = block_start + end as u64;
             }
-            at = end;
+            offset = end;
         }
-        if block.len() < BLOCK {
-            return Ok(found);
+        if block.len() < BLOCK_BYTES {
+            return Ok(scan);
         }
-        start += BLOCK as u64;
+        block_start += BLOCK_BYTES as u64;
     }
 }
 
-/// Whether a sector that the bytes `from..to` of a block lie in reads as zeros, from `from` on.
-fn lacks_a_sector(block: &[u8], from: usize, to: usize) -> bool {
-    let mut at = from;
-    while at < to {
-        let next = (at / SECTOR + 1) * SECTOR;
-        if block[at..next.min(block.len())].iter().all(|byte| *byte == 0) {
+/// Whether any sector that overlaps `block[from..to]` is all zeros, ignoring bytes before `from`.
+fn has_zeroed_sector(block: &[u8], from: usize, to: usize) -> bool {
+    let mut offset = from;
+    while offset < to {
+        let next = (offset / SECTOR_BYTES + 1) * SECTOR_BYTES;
+        if block[offset..next.min(block.len())].iter().all(|byte| *byte == 0) {
             return true;
         }
-        at = next;
+        offset = next;
     }
     false
 }
 
-fn before(content: &[u8]) -> Option<(u64, u64)> {
+fn parse_predecessor(content: &[u8]) -> Option<(u64, u64)> {
     let (number, rest) = content.split_first_chunk()?;
     let (length, _) = rest.split_first_chunk()?;
     Some((u64::from_le_bytes(*number), u64::from_le_bytes(*length)))
@@ -135,12 +136,12 @@ fn before(content: &[u8]) -> Option<(u64, u64)> {
 
 /// CRC-32C over the kind and the content, as RocksDB stores it.
 fn checksum(kind: u8, content: &[u8]) -> u32 {
-    let add = |crc: u32, byte: &u8| TABLE[usize::from(crc.to_le_bytes()[0] ^ byte)] ^ (crc >> 8);
+    let add = |crc: u32, byte: &u8| CRC32C_TABLE[usize::from(crc.to_le_bytes()[0] ^ byte)] ^ (crc >> 8);
     let crc = !content.iter().fold(add(!0, &kind), add);
     crc.rotate_right(15).wrapping_add(0xa282_ead8)
 }
 
-const TABLE: [u32; 256] = {
+const CRC32C_TABLE: [u32; 256] = {
     let mut table = [0; 256];
     let mut byte = 0;
     while byte < 256 {

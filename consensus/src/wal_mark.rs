@@ -1,9 +1,9 @@
-//! How far the write-ahead log was synced, kept beside it on disk: what is lost below this mark was promised to somebody,
-//! what is lost above it was not (see `wal_recovery`).
+//! The *sync mark*: a file that records how far the write-ahead log (WAL) is known to be synced. Data lost before the
+//! mark may have been acknowledged. Data that a power failure loses after it was not (see `wal_recovery`).
 //!
-//! The mark is one line in one sector, so a power cut leaves the old one or the new one. It is written after a sync has made
-//! it true, about once a second and by a thread of its own, so that no write waits for it. It may be older than the truth,
-//! and never newer.
+//! The mark is one line within one sector, so a power failure leaves either the old or the new mark. A dedicated thread
+//! writes it after a sync, about once per second, so no write waits for it. It may lag behind the synced position, but
+//! is never ahead of it.
 
 use std::fs::{self, File};
 use std::io;
@@ -16,102 +16,103 @@ use rocksdb::{WriteBatch, WriteOptions};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::db::Db;
-use crate::periodic::Periodic;
-use crate::wal_file::LogFile;
+use crate::periodic::PeriodicThread;
+use crate::wal_file::WalFile;
 use crate::wal_sync::WalSync;
 
-/// All files of the log below `log` were synced to their ends, and this one up to `length`.
+/// WAL file `file_number` is synced up to `length`, and all earlier files are synced completely.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Mark {
-    pub(crate) log: u64,
+pub(crate) struct SyncMark {
+    pub(crate) file_number: u64,
     pub(crate) length: u64,
 }
 
-/// The file, in the folder of the store.
-const FILE: &str = "wal-synced";
+/// The mark's file name in the store's directory.
+const FILE_NAME: &str = "wal-synced";
 
-/// What its line begins with. One that begins otherwise says nothing to this release.
-const FORM: &str = "dnc-wal-synced-1";
+/// The first field of the line. This release ignores a mark with any other tag.
+const FORMAT_TAG: &str = "dnc-wal-synced-1";
 
-/// How old the mark may become while somebody writes.
-const INTERVAL: Duration = Duration::from_secs(1);
+/// How far the mark may lag while there are writes.
+const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
 
-// === impl Mark ===
+// === impl SyncMark ===
 
-impl Mark {
-    /// The mark in a folder; none if there is none that can be read.
-    pub(crate) fn read(folder: &Path) -> Option<Self> {
-        let text = fs::read_to_string(folder.join(FILE)).ok()?;
+impl SyncMark {
+    /// Reads the mark in `dir`. Returns `None` if it is missing or invalid.
+    pub(crate) fn read(dir: &Path) -> Option<Self> {
+        let text = fs::read_to_string(dir.join(FILE_NAME)).ok()?;
         let (line, checksum) = text.trim_end().rsplit_once(' ')?;
-        let mut words = line.split(' ');
-        if checksum != check(line) || words.next() != Some(FORM) {
+        let mut fields = line.split(' ');
+        if checksum != line_checksum(line) || fields.next() != Some(FORMAT_TAG) {
             return None;
         }
-        Some(Self { log: words.next()?.parse().ok()?, length: words.next()?.parse().ok()? })
+        Some(Self { file_number: fields.next()?.parse().ok()?, length: fields.next()?.parse().ok()? })
     }
 
-    /// Deletes the mark in a folder, if there is one.
-    pub(crate) fn forget(folder: &Path) -> io::Result<()> {
-        match fs::remove_file(folder.join(FILE)) {
-            Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(()),
-            done => done,
+    /// Deletes the mark in `dir`, if there is one.
+    pub(crate) fn remove(dir: &Path) -> io::Result<()> {
+        match fs::remove_file(dir.join(FILE_NAME)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            result => result,
         }
     }
 
-    /// Writes the mark over the one before; on disk when it returns.
-    pub(crate) fn write(self, folder: &Path) -> io::Result<()> {
-        let file = File::options().create(true).truncate(false).write(true).open(folder.join(FILE))?;
-        // Always of one length.
-        let line = format!("{FORM} {:020} {:020}", self.log, self.length);
-        file.write_all_at(format!("{line} {}\n", check(&line)).as_bytes(), 0)?;
+    /// Overwrites the previous mark in place and syncs it.
+    pub(crate) fn write(self, dir: &Path) -> io::Result<()> {
+        let file = File::options().create(true).truncate(false).write(true).open(dir.join(FILE_NAME))?;
+        // Zero padding keeps the length constant.
+        let line = format!("{FORMAT_TAG} {:020} {:020}", self.file_number, self.length);
+        file.write_all_at(format!("{line} {}\n", line_checksum(&line)).as_bytes(), 0)?;
         file.sync_data()
     }
 
-    /// Syncs the log of an open store, and says how far it is synced at least.
-    pub(crate) fn reach(db: &Db, wal: &WalSync) -> io::Result<Self> {
-        let newest = LogFile::all(db.raw().path())?.pop().ok_or(io::ErrorKind::NotFound)?;
-        let mark = Self { log: newest.number, length: newest.length()? };
-        // RocksDB may be about to move to the newest file, and a sync would not reach that yet. No write passes it
-        // meanwhile, so once this one is through, it has moved. (It goes to the log alone.) While RocksDB holds writes back it
-        // fails instead of waiting: the store may be about to close, and the mark may stay as old as it is.
-        let mut passes = WriteBatch::default();
-        passes.put_log_data(b"mark");
+    /// Syncs the WAL and returns a lower bound of the synced position.
+    pub(crate) fn sync_and_capture(db: &Db, wal: &WalSync) -> io::Result<Self> {
+        let newest = WalFile::list(db.raw().path())?.pop().ok_or(io::ErrorKind::NotFound)?;
+        let mark = Self { file_number: newest.number, length: newest.length()? };
+        // RocksDB may still be switching to the newest file, which a sync would not cover yet. Writes are blocked
+        // during the switch, so once this WAL-only write succeeds, the switch is complete. During a write stall it
+        // fails instead of waiting, because the store may be closing and a stale mark is safe.
+        let mut barrier = WriteBatch::default();
+        barrier.put_log_data(b"mark");
         let mut options = WriteOptions::default();
         options.set_no_slowdown(true);
-        db.raw().write_opt(passes, &options).map_err(io::Error::other)?;
+        db.raw().write_opt(barrier, &options).map_err(io::Error::other)?;
         wal.wait_blocking()?;
         Ok(mark)
     }
 }
 
-fn check(line: &str) -> String {
+fn line_checksum(line: &str) -> String {
     format!("{:016x}", xxh3_64(line.as_bytes()))
 }
 
-/// Writes the first mark of a store that was just opened, then keeps it up to date for as long as what this returns is held.
-/// A mark that cannot be written stays as old as it is: then less is known to be damage.
+/// Writes the first mark of a newly opened store, then updates it until the returned handle is dropped. A failed update
+/// leaves a stale mark, which only means that less corruption can be detected.
 ///
-/// The first is on disk before anything can be promised in this life. So is, by the sync of the folder, that those logs are
-/// gone which opening has made superfluous: what comes after one that came back would be taken for its sequel.
-pub(crate) fn keep(db: Arc<Db>, wal: Arc<WalSync>) -> io::Result<Periodic> {
-    renew(&db, &wal);
-    if let Err(error) = File::open(db.raw().path()).and_then(|folder| folder.sync_all()) {
+/// The first mark is durable before this run acknowledges any write. Syncing the directory does the same for the
+/// deletion of the WAL files that opening made obsolete. If one of them reappeared, newer files would be mistaken for
+/// its continuation.
+pub(crate) fn start_updater(db: Arc<Db>, wal: Arc<WalSync>) -> io::Result<PeriodicThread> {
+    update_mark(&db, &wal);
+    if let Err(error) = File::open(db.raw().path()).and_then(|dir| dir.sync_all()) {
         tracing::warn!(%error, "failed to sync the store's directory");
     }
-    let mut marked = wal.counters().served;
-    Periodic::start("raft-wal-mark", INTERVAL, move |_| {
+    let mut served_at_mark = wal.counters().served;
+    PeriodicThread::start("raft-wal-mark", UPDATE_INTERVAL, move |_| {
         let served = wal.counters().served;
-        if served != marked && wal.failure().is_none() {
-            renew(&db, &wal);
-            // Its own sync was served too, if it came to that.
-            marked = wal.counters().served.min(served + 1);
+        if served != served_at_mark && wal.failure().is_none() {
+            update_mark(&db, &wal);
+            // Count the update's own sync request, if it got far enough to make one.
+            served_at_mark = wal.counters().served.min(served + 1);
         }
     })
 }
 
-fn renew(db: &Db, wal: &WalSync) {
-    let renewed = Mark::reach(db, wal).and_then(|mark| mark.write(db.raw().path()));
-    if let Err(error) = renewed {
+fn update_mark(db: &Db, wal: &WalSync) {
+    let result = SyncMark::sync_and_capture(db, wal).and_then(|mark| mark.write(db.raw().path()));
+    if let Err(error) = result {
         tracing::warn!(%error, "failed to record the synced position of the write-ahead log");
     }
 }
@@ -123,30 +124,30 @@ mod tests {
     use crate::store::Store;
 
     #[test]
-    fn a_mark_is_read_as_it_was_written_and_a_torn_one_is_none() {
-        let folder = tempfile::tempdir().expect("folder");
-        assert_eq!(Mark::read(folder.path()), None);
-        for mark in [Mark { log: 7, length: u64::MAX }, Mark { log: 12, length: 0 }] {
-            mark.write(folder.path()).expect("write");
-            assert_eq!(Mark::read(folder.path()), Some(mark));
+    fn mark_round_trips_and_torn_mark_is_ignored() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        assert_eq!(SyncMark::read(dir.path()), None);
+        for mark in [SyncMark { file_number: 7, length: u64::MAX }, SyncMark { file_number: 12, length: 0 }] {
+            mark.write(dir.path()).expect("write");
+            assert_eq!(SyncMark::read(dir.path()), Some(mark));
         }
-        let path = folder.path().join(FILE);
+        let path = dir.path().join(FILE_NAME);
         let text = fs::read(&path).expect("read");
         for torn in [&text[..text.len() / 2], &[0; 80], b""] {
             fs::write(&path, torn).expect("write");
-            assert_eq!(Mark::read(folder.path()), None);
+            assert_eq!(SyncMark::read(dir.path()), None);
         }
     }
 
     #[test]
-    fn the_mark_of_a_closed_store_reaches_to_the_last_synced_write() {
-        let folder = tempfile::tempdir().expect("folder");
-        let store = Store::open(folder.path(), StoreOptions::default()).expect("open");
-        let first = Mark::read(folder.path()).expect("it is there before anything is promised");
-        assert_eq!(first.log, LogFile::all(folder.path()).expect("listed").pop().expect("a log").number);
+    fn mark_of_a_closed_store_covers_the_last_synced_write() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let store = Store::open(dir.path(), StoreOptions::default()).expect("open");
+        let first = SyncMark::read(dir.path()).expect("the mark should exist before the first write");
+        assert_eq!(first.file_number, WalFile::list(dir.path()).expect("list files").pop().expect("a log").number);
         store.local_put_sync(b"key", &[7; 1_000]).expect("put");
         drop(store);
-        let last = Mark::read(folder.path()).expect("a mark");
-        assert!(last.log == first.log && last.length > first.length + 1_000, "{first:?}, {last:?}");
+        let last = SyncMark::read(dir.path()).expect("a mark");
+        assert!(last.file_number == first.file_number && last.length > first.length + 1_000, "{first:?}, {last:?}");
     }
 }

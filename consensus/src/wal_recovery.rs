@@ -1,26 +1,26 @@
-//! What is done about the write-ahead log before RocksDB reads it: a power cut may leave less than was written, and that is
-//! damage only if somebody was promised it.
+//! Repairs the write-ahead log (WAL) before RocksDB reads it. A power failure may lose written data, which counts as
+//! corruption only if that data may have been acknowledged.
 //!
-//! Nothing is acknowledged before a sync that covers it has returned. So of what was written after the last sync any part may
-//! be missing after a power cut, and the rest may be there: a file that ends earlier, sectors that read as zeros with others
-//! behind them, a later file that is whole while the one before it is not. What remains must be a beginning of what was
-//! written, for a later write may rest on an earlier one. So the log ends before the first thing that is missing.
+//! A write is acknowledged only after a sync that covers it. After a power failure, any part of the data since the last
+//! sync may be missing while the rest survives: a file may be truncated, zeroed sectors may precede intact ones, or a
+//! file may be complete while its predecessor is not. A later write may depend on an earlier one, so the recovered WAL
+//! must be a prefix of the written data. It is therefore truncated at the first missing data.
 //!
-//! How far it was synced at least says the mark (`wal_mark`):
+//! The sync mark (`wal_mark`) is a lower bound of the synced position:
 //!
-//! - What is missing *below* the mark was promised. It is damage, and nothing is changed.
-//! - What is missing *above* it is dropped with all that follows, if it looks as a power cut leaves it: the end of a file, or
-//!   blank sectors. A disk that keeps what it has synced loses no promise by that, although the mark may be older than the
-//!   truth: whatever was synced is there, and nothing that is there is dropped unless something before it is missing, which
-//!   was then not synced, nor was anything after it.
-//! - Whatever else cannot be read is for RocksDB to judge, which refuses it. A flipped bit in what was synced after the last
-//!   mark is damage still.
-//! - Without a mark (a store of an earlier release, or a mark that cannot be read) nothing is known to be promised. The log ends
-//!   before the first blank sectors still, for RocksDB may pass over those in silence; all else is for RocksDB to judge.
+//! - Data missing *before* the mark was synced. This is corruption, and no file is changed.
+//! - Data missing *after* the mark is dropped with everything that follows, if it looks like a power failure: a
+//!   truncated file or zeroed sectors. On a disk that honors fsync, this loses no acknowledged write even if the mark
+//!   is stale, because the missing data cannot have been synced, and so neither was anything after it.
+//! - Any other unreadable data is left to RocksDB, which rejects it. So a bit flip in data synced after the mark is
+//!   still corruption.
+//! - Without a mark (it is unreadable, or the store is from an earlier release), nothing is known to be synced. The WAL
+//!   is still truncated at the first zeroed sectors, because RocksDB might skip them silently. Everything else is left
+//!   to RocksDB.
 //!
-//! Two files follow one another if the second says of the first how long it was, as RocksDB writes down when it begins one.
-//! Files that a flush has made superfluous take no harm here: RocksDB syncs a file of the log before a table is counted that
-//! holds something of it, and at an opening they are gone before the first mark (`wal_mark`).
+//! When RocksDB creates a WAL file, it records the previous file's length in it, which shows whether the two are
+//! contiguous. Files that a flush has made obsolete are safe here: RocksDB syncs a WAL file before it commits an SST
+//! file with data from it, and on open it deletes obsolete files before the first mark is written (`wal_mark`).
 
 use std::fs::File;
 use std::io;
@@ -29,40 +29,41 @@ use std::path::Path;
 use rocksdb::{DB, Options};
 
 use crate::error::StoreError;
-use crate::wal_file::{Contents, LogFile};
-use crate::wal_mark::Mark;
+use crate::wal_file::{WalFile, WalScan};
+use crate::wal_mark::SyncMark;
 
-/// A file of the log as it was found.
+/// A WAL file's number, length and scan result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Found {
+struct ScannedFile {
     number: u64,
     length: u64,
-    contents: Contents,
+    scan: WalScan,
 }
 
-/// Where the log is to end: in which of its files, and how long that is then.
+/// The point at which to truncate the WAL: an index into the file list, and that file's new length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct End {
-    file: usize,
+struct TruncationPoint {
+    file_index: usize,
     length: u64,
 }
 
-/// Makes a folder ready to be opened, whatever a killed process or a power cut has left there. Nothing is changed without
-/// need, so a store that is open elsewhere takes no harm: there, all that was written can be read.
-pub(crate) fn prepare(folder: &Path) -> Result<(), StoreError> {
-    let unreadable = |source| StoreError::Log { path: folder.to_owned(), source };
-    if !folder.join("CURRENT").try_exists().map_err(unreadable)? {
-        // Nothing was promised of a store that is not there; the mark of one that was deleted would accuse the next one.
-        return Mark::forget(folder).map_err(unreadable);
+/// Prepares a store's directory for opening after a crash or power failure. Changes files only when necessary, so it is
+/// safe on a store that is open elsewhere, where all written data is readable.
+pub(crate) fn prepare(dir: &Path) -> Result<(), StoreError> {
+    let read_error = |source| StoreError::WalRead { path: dir.to_owned(), source };
+    if !dir.join("CURRENT").try_exists().map_err(read_error)? {
+        // There is no store yet. A mark left by a deleted store would make the new one look corrupt.
+        return SyncMark::remove(dir).map_err(read_error);
     }
-    let files = LogFile::all(folder).map_err(unreadable)?;
-    let mark = Mark::read(folder);
+    let files = WalFile::list(dir).map_err(read_error)?;
+    let mark = SyncMark::read(dir);
     if mark.is_none() && files.is_empty() {
-        return finish_creating(folder);
+        return finish_creating(dir);
     }
-    let found: Vec<Found> = files.iter().map(Found::read).collect::<io::Result<_>>().map_err(unreadable)?;
-    if let Some(end) = judge(&found, mark)? {
-        let dropped = end_at(&files, end).map_err(unreadable)?;
+    let scanned: Vec<ScannedFile> =
+        files.iter().map(ScannedFile::read).collect::<io::Result<_>>().map_err(read_error)?;
+    if let Some(end) = find_truncation_point(&scanned, mark)? {
+        let dropped = truncate_at(&files, end).map_err(read_error)?;
         tracing::warn!(
             bytes = dropped,
             "dropped the unsynced end of the write-ahead log, which was partly lost in a power failure"
@@ -71,57 +72,62 @@ pub(crate) fn prepare(folder: &Path) -> Result<(), StoreError> {
     Ok(())
 }
 
-/// A process that is killed while it creates a store leaves one that names its first tables and has no log yet. RocksDB
-/// takes that for a log that was lost, unless it is opened without looking for one, which begins it. Only such a store has
-/// none of our column families.
-fn finish_creating(folder: &Path) -> Result<(), StoreError> {
-    let plain = Options::default();
-    match DB::list_cf(&plain, folder) {
+/// Completes a store whose creation was interrupted, leaving a manifest but no WAL file. RocksDB would report a lost
+/// WAL, so this opens it without WAL verification, which creates the file. Only such a store has none of our column
+/// families.
+fn finish_creating(dir: &Path) -> Result<(), StoreError> {
+    let options = Options::default();
+    match DB::list_cf(&options, dir) {
         Ok(families) if families == [rocksdb::DEFAULT_COLUMN_FAMILY_NAME] => {}
-        // What is wrong with it comes out when it is opened.
+        // The regular open reports any other problem.
         _ => return Ok(()),
     }
-    DB::open(&plain, folder).map(drop).map_err(|source| StoreError::Open { path: folder.to_owned(), source })
+    DB::open(&options, dir).map(drop).map_err(|source| StoreError::Open { path: dir.to_owned(), source })
 }
 
-/// Where the log ends, if that is before the end of its files; an error if something is missing that was promised.
-fn judge(files: &[Found], known: Option<Mark>) -> Result<Option<End>, StoreError> {
-    let mark = known.unwrap_or(Mark { log: 0, length: 0 });
-    let damage = |log: u64, what: &str| {
-        let Mark { log: marked, length } = mark;
-        let what = format!("{log:06}.log {what}, but the log was synced up to byte {length} of {marked:06}.log");
-        Err(StoreError::Damaged(what))
+/// Returns where to truncate the WAL, or `None` if that is not needed. Fails if synced data is missing.
+fn find_truncation_point(
+    files: &[ScannedFile],
+    stored_mark: Option<SyncMark>,
+) -> Result<Option<TruncationPoint>, StoreError> {
+    let mark = stored_mark.unwrap_or(SyncMark { file_number: 0, length: 0 });
+    let corruption = |log: u64, detail: &str| {
+        let SyncMark { file_number: marked_file, length } = mark;
+        let detail =
+            format!("{log:06}.log {detail}, but the log was synced up to byte {length} of {marked_file:06}.log");
+        Err(StoreError::Corrupt(detail))
     };
-    if files.last().is_none_or(|newest| newest.number < mark.log) {
-        return damage(mark.log, "is missing");
+    if files.last().is_none_or(|newest| newest.number < mark.file_number) {
+        return corruption(mark.file_number, "is missing");
     }
-    for (at, file) in files.iter().enumerate() {
-        let Found { number, length, contents } = *file;
-        if number == mark.log && length < mark.length {
-            return damage(number, "is truncated");
+    for (index, file) in files.iter().enumerate() {
+        let ScannedFile { number, length, scan } = *file;
+        if number == mark.file_number && length < mark.length {
+            return corruption(number, "is truncated");
         }
-        if let Some(end) = contents.blank {
-            if number < mark.log || (number == mark.log && end <= mark.length) {
-                return damage(number, "has a blank region in the middle");
+        if let Some(end) = scan.hole_end {
+            if number < mark.file_number || (number == mark.file_number && end <= mark.length) {
+                return corruption(number, "has a blank region in the middle");
             }
-            return Ok(Some(End { file: at, length: contents.whole }));
+            return Ok(Some(TruncationPoint { file_index: index, length: scan.valid_end }));
         }
-        let told = files.get(at + 1).and_then(|next| next.contents.before);
-        if told.is_some_and(|(before, whole)| before == number && whole > length) {
-            if number < mark.log {
-                return damage(number, "is truncated");
+        let predecessor = files.get(index + 1).and_then(|next| next.scan.predecessor);
+        if predecessor.is_some_and(|(prev_number, prev_length)| prev_number == number && prev_length > length) {
+            if number < mark.file_number {
+                return corruption(number, "is truncated");
             }
-            return Ok(known.map(|_| End { file: at + 1, length: 0 }));
+            return Ok(stored_mark.map(|_| TruncationPoint { file_index: index + 1, length: 0 }));
         }
     }
     Ok(None)
 }
 
-/// Has the log end there; how many bytes are gone. The last file first: whoever is interrupted finds the same end again.
-fn end_at(files: &[LogFile], end: End) -> io::Result<u64> {
+/// Truncates the WAL and returns the number of bytes dropped. Starts with the last file, so that a retry after an
+/// interruption finds the same truncation point.
+fn truncate_at(files: &[WalFile], end: TruncationPoint) -> io::Result<u64> {
     let mut dropped = 0;
-    for (at, file) in files.iter().enumerate().skip(end.file).rev() {
-        let length = if at == end.file { end.length } else { 0 };
+    for (index, file) in files.iter().enumerate().skip(end.file_index).rev() {
+        let length = if index == end.file_index { end.length } else { 0 };
         dropped += file.length()?.saturating_sub(length);
         let file = File::options().write(true).open(&file.path)?;
         file.set_len(length)?;
@@ -130,11 +136,11 @@ fn end_at(files: &[LogFile], end: End) -> io::Result<u64> {
     Ok(dropped)
 }
 
-// === impl Found ===
+// === impl ScannedFile ===
 
-impl Found {
-    fn read(file: &LogFile) -> io::Result<Self> {
-        Ok(Self { number: file.number, length: file.length()?, contents: file.read()? })
+impl ScannedFile {
+    fn read(file: &WalFile) -> io::Result<Self> {
+        Ok(Self { number: file.number, length: file.length()?, scan: file.scan()? })
     }
 }
 
@@ -150,246 +156,248 @@ mod tests {
     use super::*;
     use crate::config::StoreOptions;
     use crate::db::{Db, Family};
-    use crate::testing::noise;
+    use crate::testing::random_bytes;
     use crate::wal_sync::WalSync;
 
-    const SECTOR: u64 = 512;
+    const SECTOR_BYTES: u64 = 512;
 
-    /// A store that is written to, and then loses its power.
-    struct Written {
-        folder: TempDir,
+    /// A store that a test writes to before it simulates a power failure.
+    struct TestStore {
+        dir: TempDir,
         db: Arc<Db>,
         wal: WalSync,
         keys: u64,
     }
 
-    impl Written {
+    impl TestStore {
         fn new() -> Self {
-            let folder = tempfile::tempdir().expect("folder");
-            let db = Arc::new(Db::open(folder.path(), &StoreOptions::default()).expect("open"));
+            let dir = tempfile::tempdir().expect("temp dir");
+            let db = Arc::new(Db::open(dir.path(), &StoreOptions::default()).expect("open"));
             let wal = WalSync::start(db.clone()).expect("thread");
-            Self { folder, db, wal, keys: 0 }
+            Self { dir, db, wal, keys: 0 }
         }
 
-        /// Writes the next key, so that its record has this many bytes.
+        /// Writes the next key, as a WAL record of `bytes` bytes.
         fn put(&mut self, bytes: usize) {
             let mut batch = WriteBatch::default();
-            let value = noise(self.keys, bytes - 32);
+            let value = random_bytes(self.keys, bytes - 32);
             batch.put_cf(self.db.family(Family::Data), self.keys.to_be_bytes(), value);
             self.db.write(batch).expect("write");
             self.keys += 1;
         }
 
-        /// Records from here on begin where sectors do.
+        /// Pads the WAL so that the next record starts at a sector boundary.
         fn align(&mut self) {
-            let length = self.newest().1;
-            self.put((2 * SECTOR - length % SECTOR) as usize);
-            assert_eq!(self.newest().1 % SECTOR, 0);
+            let length = self.wal_end().1;
+            self.put((2 * SECTOR_BYTES - length % SECTOR_BYTES) as usize);
+            assert_eq!(self.wal_end().1 % SECTOR_BYTES, 0);
         }
 
         fn sync(&self) {
-            Mark::reach(&self.db, &self.wal).and_then(|mark| mark.write(self.folder.path())).expect("marked");
+            SyncMark::sync_and_capture(&self.db, &self.wal)
+                .and_then(|mark| mark.write(self.dir.path()))
+                .expect("marked");
         }
 
-        fn newest(&self) -> (u64, u64) {
-            let newest = LogFile::all(self.folder.path()).expect("listed").pop().expect("a log");
+        fn wal_end(&self) -> (u64, u64) {
+            let newest = WalFile::list(self.dir.path()).expect("list files").pop().expect("a log");
             (newest.number, newest.length().expect("length"))
         }
 
-        /// What is there when the power is back.
-        fn cut(&self) -> Left {
-            let folder = tempfile::tempdir().expect("folder");
-            for entry in fs::read_dir(self.folder.path()).expect("listed") {
+        /// Copies the store's files as a crash would leave them.
+        fn crash_image(&self) -> CrashImage {
+            let dir = tempfile::tempdir().expect("temp dir");
+            for entry in fs::read_dir(self.dir.path()).expect("list files") {
                 let entry = entry.expect("entry");
-                fs::copy(entry.path(), folder.path().join(entry.file_name())).expect("copied");
+                fs::copy(entry.path(), dir.path().join(entry.file_name())).expect("copied");
             }
-            Left(folder)
+            CrashImage(dir)
         }
     }
 
-    struct Left(TempDir);
+    struct CrashImage(TempDir);
 
-    impl Left {
-        fn log(&self, number: u64) -> File {
+    impl CrashImage {
+        fn wal_file(&self, number: u64) -> File {
             File::options().write(true).open(self.0.path().join(format!("{number:06}.log"))).expect("a log")
         }
 
-        fn blank(&self, number: u64, from: u64, sectors: usize) {
-            self.log(number).write_all_at(&vec![0; sectors * SECTOR as usize], from).expect("blank");
+        fn zero_sectors(&self, number: u64, from: u64, sectors: usize) {
+            self.wal_file(number).write_all_at(&vec![0; sectors * SECTOR_BYTES as usize], from).expect("write zeros");
         }
 
-        /// How many keys are left. They are the first ones.
+        /// Opens the store and returns the number of surviving keys, asserting that they are a prefix of those written.
         fn open(&self) -> Result<u64, StoreError> {
             let db = Db::open(self.0.path(), &StoreOptions::default())?;
             let mut keys = db.range(Family::Data, &[], &[255]);
             keys.seek_to_first();
-            let mut found = 0;
+            let mut count = 0;
             while let Some(key) = keys.key() {
-                assert_eq!(key, u64::to_be_bytes(found), "a later write without an earlier one");
-                found += 1;
+                assert_eq!(key, u64::to_be_bytes(count), "a later write without an earlier one");
+                count += 1;
                 keys.next();
             }
-            Ok(found)
+            Ok(count)
         }
     }
 
     #[test]
-    fn a_store_whose_creation_was_cut_off_before_its_first_log_is_finished() {
-        let folder = tempfile::tempdir().expect("folder");
-        // Creating fails at this file, when CURRENT is written and no log is begun.
-        let stray = folder.path().join("000099.log");
+    fn interrupted_store_creation_is_completed() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        // This file makes creation fail after CURRENT is written but before the first WAL file is created.
+        let stray = dir.path().join("000099.log");
         fs::write(&stray, "").expect("written");
-        Db::open(folder.path(), &StoreOptions::default()).err().expect("refused");
+        Db::open(dir.path(), &StoreOptions::default()).err().expect("should be rejected");
         fs::remove_file(&stray).expect("removed");
-        assert!(folder.path().join("CURRENT").exists() && LogFile::all(folder.path()).expect("listed").is_empty());
-        Db::open(folder.path(), &StoreOptions::default()).expect("finished");
-        Db::open(folder.path(), &StoreOptions::default()).expect("opened again");
+        assert!(dir.path().join("CURRENT").exists() && WalFile::list(dir.path()).expect("list files").is_empty());
+        Db::open(dir.path(), &StoreOptions::default()).expect("finished");
+        Db::open(dir.path(), &StoreOptions::default()).expect("opened again");
     }
 
     #[test]
-    fn a_store_that_has_lost_its_log_is_damaged() {
-        for marked in [false, true] {
-            let mut written = Written::new();
-            written.put(100);
-            if marked {
-                written.sync();
+    fn missing_wal_is_corruption() {
+        for has_mark in [false, true] {
+            let mut store = TestStore::new();
+            store.put(100);
+            if has_mark {
+                store.sync();
             }
-            let left = written.cut();
-            for log in LogFile::all(left.0.path()).expect("listed") {
+            let image = store.crash_image();
+            for log in WalFile::list(image.0.path()).expect("list files") {
                 fs::remove_file(log.path).expect("removed");
             }
-            assert!(left.open().expect_err("refused").is_damage());
+            assert!(image.open().expect_err("should be rejected").is_corruption());
         }
     }
 
     #[test]
-    fn blank_sectors_above_the_mark_end_the_log_and_below_it_are_damage() {
-        let mut written = Written::new();
-        written.align();
+    fn zeroed_sectors_truncate_after_the_mark_and_are_corruption_before_it() {
+        let mut store = TestStore::new();
+        store.align();
         for _ in 0..10 {
-            written.put(512);
+            store.put(512);
         }
-        written.sync();
-        let synced = written.keys;
-        written.align();
-        let (log, end) = written.newest();
+        store.sync();
+        let synced = store.keys;
+        store.align();
+        let (log, end) = store.wal_end();
         for _ in 0..200 {
-            written.put(512);
+            store.put(512);
         }
-        assert_eq!(written.cut().open().expect("opened"), written.keys);
-        // A whole record, so that RocksDB would pass over it.
-        let left = written.cut();
-        left.blank(log, end + 5 * SECTOR, 1);
-        assert_eq!(left.open().expect("opened"), synced + 1 + 5);
-        assert_eq!(left.open().expect("opened again"), synced + 1 + 5);
-        let left = written.cut();
-        left.blank(log, 4 * SECTOR, 1);
-        assert!(left.open().expect_err("refused").is_damage());
-        assert!(left.open().expect_err("refused for good").is_damage());
+        assert_eq!(store.crash_image().open().expect("opened"), store.keys);
+        // Zero exactly one record, which RocksDB would skip silently.
+        let image = store.crash_image();
+        image.zero_sectors(log, end + 5 * SECTOR_BYTES, 1);
+        assert_eq!(image.open().expect("opened"), synced + 1 + 5);
+        assert_eq!(image.open().expect("opened again"), synced + 1 + 5);
+        let image = store.crash_image();
+        image.zero_sectors(log, 4 * SECTOR_BYTES, 1);
+        assert!(image.open().expect_err("should be rejected").is_corruption());
+        assert!(image.open().expect_err("should be rejected again").is_corruption());
     }
 
     #[test]
-    fn without_a_mark_too_nothing_is_taken_from_behind_blank_sectors() {
-        let mut written = Written::new();
-        written.align();
-        let (log, end) = written.newest();
+    fn zeroed_sectors_truncate_the_wal_without_a_mark() {
+        let mut store = TestStore::new();
+        store.align();
+        let (log, end) = store.wal_end();
         for _ in 0..200 {
-            written.put(512);
+            store.put(512);
         }
-        // The next block of the log begins with a whole record, so RocksDB would go on there.
-        let left = written.cut();
-        left.blank(log, end + 5 * SECTOR, 1);
-        assert_eq!(left.open().expect("opened"), 1 + 5);
+        // The next WAL block starts with a complete record, so RocksDB would resume there.
+        let image = store.crash_image();
+        image.zero_sectors(log, end + 5 * SECTOR_BYTES, 1);
+        assert_eq!(image.open().expect("opened"), 1 + 5);
     }
 
     #[test]
-    fn the_mark_of_a_store_that_was_deleted_says_nothing_of_the_next_one() {
-        let folder = tempfile::tempdir().expect("folder");
-        Mark { log: 4_711, length: 1 }.write(folder.path()).expect("marked");
-        Db::open(folder.path(), &StoreOptions::default()).map(drop).expect("made");
-        Db::open(folder.path(), &StoreOptions::default()).map(drop).expect("opened again");
+    fn mark_of_a_deleted_store_is_ignored() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        SyncMark { file_number: 4_711, length: 1 }.write(dir.path()).expect("marked");
+        Db::open(dir.path(), &StoreOptions::default()).map(drop).expect("create");
+        Db::open(dir.path(), &StoreOptions::default()).map(drop).expect("opened again");
     }
 
     #[test]
-    fn a_log_that_ends_before_the_mark_is_damaged() {
-        let mut written = Written::new();
-        written.put(100);
-        let (log, end) = written.newest();
-        written.put(100);
-        written.sync();
-        let left = written.cut();
-        left.log(log).set_len(end).expect("cut");
-        assert!(left.open().expect_err("refused").is_damage());
+    fn wal_truncated_before_the_mark_is_corruption() {
+        let mut store = TestStore::new();
+        store.put(100);
+        let (log, end) = store.wal_end();
+        store.put(100);
+        store.sync();
+        let image = store.crash_image();
+        image.wal_file(log).set_len(end).expect("truncate");
+        assert!(image.open().expect_err("should be rejected").is_corruption());
     }
 
     #[test]
-    fn a_flipped_bit_is_damage_above_the_mark_too() {
-        let mut written = Written::new();
-        written.sync();
-        let (log, end) = written.newest();
+    fn bit_flip_after_the_mark_is_corruption() {
+        let mut store = TestStore::new();
+        store.sync();
+        let (log, end) = store.wal_end();
         for _ in 0..10 {
-            written.put(2_000);
+            store.put(2_000);
         }
-        let left = written.cut();
-        left.log(log).write_all_at(&[0x55], end + 3_000).expect("flipped");
-        assert!(left.open().expect_err("refused").is_damage());
+        let image = store.crash_image();
+        image.wal_file(log).write_all_at(&[0x55], end + 3_000).expect("flipped");
+        assert!(image.open().expect_err("should be rejected").is_corruption());
     }
 
     #[test]
-    fn a_file_of_the_log_that_was_begun_after_something_lost_is_dropped() {
-        let mut written = Written::new();
-        written.sync();
-        written.put(100);
-        let (log, end) = written.newest();
-        written.put(100);
-        // Begins another file; the first is needed still.
+    fn wal_file_after_a_truncated_file_is_dropped() {
+        let mut store = TestStore::new();
+        store.sync();
+        store.put(100);
+        let (log, end) = store.wal_end();
+        store.put(100);
+        // The flush starts a second WAL file, while the first is still needed.
         let mut other = WriteBatch::default();
-        other.put_cf(written.db.family(Family::Local), b"other", b"family");
-        written.db.write(other).expect("write");
-        written.db.raw().flush_cf(written.db.family(Family::Local)).expect("flushed");
-        written.put(100);
-        assert!(written.newest().0 > log, "the test needs two files");
-        assert_eq!(written.cut().open().expect("opened"), 3);
-        let left = written.cut();
-        left.log(log).set_len(end).expect("cut");
-        assert_eq!(left.open().expect("opened"), 1);
-        written.sync();
-        let left = written.cut();
-        left.log(log).set_len(end).expect("cut");
-        assert!(left.open().expect_err("refused").is_damage());
+        other.put_cf(store.db.family(Family::Local), b"other", b"family");
+        store.db.write(other).expect("write");
+        store.db.raw().flush_cf(store.db.family(Family::Local)).expect("flushed");
+        store.put(100);
+        assert!(store.wal_end().0 > log, "the test needs two files");
+        assert_eq!(store.crash_image().open().expect("opened"), 3);
+        let image = store.crash_image();
+        image.wal_file(log).set_len(end).expect("truncate");
+        assert_eq!(image.open().expect("opened"), 1);
+        store.sync();
+        let image = store.crash_image();
+        image.wal_file(log).set_len(end).expect("truncate");
+        assert!(image.open().expect_err("should be rejected").is_corruption());
     }
 
-    /// Whatever part of the unsynced end is lost: the store opens, has all that was synced, and a beginning of the rest.
+    /// Regardless of which unsynced data is lost, the store opens with all synced writes and a prefix of the rest.
     #[test]
-    fn a_power_cut_leaves_a_beginning_of_what_was_written_and_all_that_was_synced() {
+    fn power_failure_leaves_a_prefix_with_all_synced_writes() {
         for seed in 0..40 {
-            let mut dice =
-                (0..).map(|roll| u64::from_le_bytes(noise(seed * 1_000 + roll, 8).try_into().expect("eight")));
-            let mut roll = |below: u64| dice.next().expect("endless") % below;
-            let mut written = Written::new();
-            let sizes = [60, 512, 5_000, 90_000][roll(4) as usize];
-            for _ in 0..roll(60) {
-                written.put(40 + roll(sizes) as usize);
+            let mut rng = (0..)
+                .map(|random| u64::from_le_bytes(random_bytes(seed * 1_000 + random, 8).try_into().expect("8 bytes")));
+            let mut random = |bound: u64| rng.next().expect("endless") % bound;
+            let mut store = TestStore::new();
+            let max_size = [60, 512, 5_000, 90_000][random(4) as usize];
+            for _ in 0..random(60) {
+                store.put(40 + random(max_size) as usize);
             }
-            written.sync();
-            let (synced, (log, from)) = (written.keys, written.newest());
-            for _ in 0..roll(60) {
-                written.put(40 + roll(sizes) as usize);
+            store.sync();
+            let (synced, (log, from)) = (store.keys, store.wal_end());
+            for _ in 0..random(60) {
+                store.put(40 + random(max_size) as usize);
             }
-            let left = written.cut();
-            let mut end = written.newest().1;
-            if roll(2) == 0 {
-                end = from + roll(end - from + 1);
-                left.log(log).set_len(end).expect("cut");
+            let image = store.crash_image();
+            let mut end = store.wal_end().1;
+            if random(2) == 0 {
+                end = from + random(end - from + 1);
+                image.wal_file(log).set_len(end).expect("truncate");
             }
             for page in from / 4_096..=end / 4_096 {
                 let (at, to) = ((page * 4_096).max(from), ((page + 1) * 4_096).min(end));
-                if at < to && roll(3) == 0 {
-                    left.log(log).write_all_at(&vec![0; (to - at) as usize], at).expect("blank");
+                if at < to && random(3) == 0 {
+                    image.wal_file(log).write_all_at(&vec![0; (to - at) as usize], at).expect("write zeros");
                 }
             }
-            let found = left.open().unwrap_or_else(|error| panic!("seed {seed}: {error:?}"));
-            assert!((synced..=written.keys).contains(&found), "seed {seed}: {found} of {synced} to {}", written.keys);
+            let count = image.open().unwrap_or_else(|error| panic!("seed {seed}: {error:?}"));
+            assert!((synced..=store.keys).contains(&count), "seed {seed}: {count} of {synced} to {}", store.keys);
         }
     }
 }

@@ -1,8 +1,8 @@
-//! Group commit: one thread makes the write-ahead log durable for all groups of the process.
+//! Group commit: one thread syncs the write-ahead log for all Raft groups of the process.
 //!
-//! Whoever needs its writes on disk leaves a callback here. While one fsync runs, callbacks
-//! gather, and the next fsync serves them all. After a failed fsync nothing is promised any more:
-//! the kernel may have dropped the pages that it could not write, and a later fsync would not say so.
+//! A writer that needs durability submits a callback. Callbacks accumulate during an fsync, and the next fsync serves
+//! them all. After a failed fsync, every request fails: the kernel may have dropped the pages that it could not write,
+//! and a later fsync would not report that.
 
 use std::io;
 use std::sync::Arc;
@@ -16,38 +16,37 @@ use parking_lot::Mutex;
 use crate::db::Db;
 use crate::error::StoreError;
 
-/// Callbacks that may wait. The thread takes all of them at each fsync, so a full queue means that
-/// the disk has stopped; then whoever writes stops too.
-const WAITING_MAX: usize = 8_192;
+/// The thread drains the queue for each fsync, so a full queue means that the disk has stalled. Writers then block.
+const QUEUE_CAPACITY: usize = 8_192;
 
-/// Called once, when everything that was written before is on disk, or never can be.
-type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
+/// Called once, when all earlier writes are durable or the sync has failed.
+type SyncCallback = Box<dyn FnOnce(io::Result<()>) + Send>;
 
-/// The thread, and the way to it.
+/// A handle to the sync thread.
 pub(crate) struct WalSync {
-    queue: Option<mpsc::SyncSender<Done>>,
+    queue: Option<mpsc::SyncSender<SyncCallback>>,
     thread: Option<JoinHandle<()>>,
     shared: Arc<Shared>,
 }
 
 #[derive(Default)]
 struct Shared {
-    /// When the fsync began that is under way.
-    since: Mutex<Option<Instant>>,
+    /// When the running fsync started, if there is one.
+    sync_started_at: Mutex<Option<Instant>>,
     syncs: AtomicU64,
     served: AtomicU64,
     micros: AtomicU64,
     failure: Mutex<Option<String>>,
 }
 
-/// What the thread has done so far.
+/// Cumulative counters of the sync thread.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct SyncCounters {
-    /// Calls of fsync.
+    /// The number of fsync calls.
     pub syncs: u64,
-    /// Writes that these made durable.
+    /// The number of sync requests that those calls served.
     pub served: u64,
-    /// Microseconds that they took, added up.
+    /// The total time spent in fsync, in microseconds.
     pub micros: u64,
 }
 
@@ -55,34 +54,34 @@ pub struct SyncCounters {
 
 impl WalSync {
     pub(crate) fn start(db: Arc<Db>) -> io::Result<Self> {
-        let (queue, requests) = mpsc::sync_channel(WAITING_MAX);
+        let (queue, requests) = mpsc::sync_channel(QUEUE_CAPACITY);
         let shared = Arc::new(Shared::default());
-        let of_thread = shared.clone();
+        let thread_shared = shared.clone();
         let thread = std::thread::Builder::new()
             .name("raft-wal-sync".to_owned())
-            .spawn(move || run(&db, &requests, &of_thread))?;
+            .spawn(move || run(&db, &requests, &thread_shared))?;
         Ok(Self { queue: Some(queue), thread: Some(thread), shared })
     }
 
-    /// Calls `done` from the thread once all writes made before this call are on disk.
-    pub(crate) fn submit(&self, done: impl FnOnce(io::Result<()>) + Send + 'static) {
-        let queue = self.queue.as_ref().expect("only dropping takes the queue");
-        if let Err(mpsc::SendError(done)) = queue.send(Box::new(done)) {
-            done(Err(io::Error::other(StoreError::Closed)));
+    /// Calls `callback` on the sync thread once all earlier writes are durable.
+    pub(crate) fn submit(&self, callback: impl FnOnce(io::Result<()>) + Send + 'static) {
+        let queue = self.queue.as_ref().expect("the queue is only taken on drop");
+        if let Err(mpsc::SendError(callback)) = queue.send(Box::new(callback)) {
+            callback(Err(io::Error::other(StoreError::Closed)));
         }
     }
 
     /// Waits until all writes made before this call are on disk.
     pub(crate) async fn wait(&self) -> io::Result<()> {
         let (tx, rx) = tokio::sync::oneshot::channel();
-        // The receiver may have gone away, then nobody wants to know.
+        // The receiver is gone if the caller was canceled.
         self.submit(move |result| {
             tx.send(result).ok();
         });
         rx.await.unwrap_or_else(|_| Err(io::Error::other(StoreError::Closed)))
     }
 
-    /// The same, for callers that are not asynchronous.
+    /// The blocking version of [`Self::wait`].
     pub(crate) fn wait_blocking(&self) -> io::Result<()> {
         let (tx, rx) = mpsc::sync_channel(1);
         self.submit(move |result| {
@@ -91,25 +90,25 @@ impl WalSync {
         rx.recv().unwrap_or_else(|_| Err(io::Error::other(StoreError::Closed)))
     }
 
-    /// An error if an fsync has ever failed.
+    /// Returns an error if any fsync has failed.
     pub(crate) fn check(&self) -> Result<(), StoreError> {
         self.failure().map_or(Ok(()), |reason| Err(StoreError::SyncFailed(reason)))
     }
 
-    /// Why an fsync failed, if one ever has.
+    /// The error from the first failed fsync, if any.
     pub(crate) fn failure(&self) -> Option<String> {
         self.shared.failure.lock().clone()
     }
 
-    /// As if a sync had failed.
+    /// Simulates a failed fsync.
     #[cfg(test)]
-    pub(crate) fn fail(&self, why: &str) {
-        *self.shared.failure.lock() = Some(why.to_owned());
+    pub(crate) fn inject_failure(&self, reason: &str) {
+        *self.shared.failure.lock() = Some(reason.to_owned());
     }
 
-    /// How long the fsync has been under way that has not returned yet.
-    pub(crate) fn under_way(&self) -> Option<Duration> {
-        self.shared.since.lock().map(|since| since.elapsed())
+    /// How long the current fsync has been running, if there is one.
+    pub(crate) fn syncing_for(&self) -> Option<Duration> {
+        self.shared.sync_started_at.lock().map(|started| started.elapsed())
     }
 
     pub(crate) fn counters(&self) -> SyncCounters {
@@ -132,15 +131,15 @@ impl Drop for WalSync {
     }
 }
 
-fn run(db: &Db, requests: &mpsc::Receiver<Done>, shared: &Shared) {
-    let mut waiting: Vec<Done> = Vec::new();
+fn run(db: &Db, requests: &mpsc::Receiver<SyncCallback>, shared: &Shared) {
+    let mut callbacks: Vec<SyncCallback> = Vec::new();
     while let Ok(first) = requests.recv() {
-        waiting.push(first);
-        waiting.extend(requests.try_iter());
+        callbacks.push(first);
+        callbacks.extend(requests.try_iter());
         let result = sync(db, shared);
-        shared.served.fetch_add(waiting.len() as u64, Ordering::Relaxed);
-        for done in waiting.drain(..) {
-            done(result.clone().map_err(|reason| io::Error::other(StoreError::SyncFailed(reason))));
+        shared.served.fetch_add(callbacks.len() as u64, Ordering::Relaxed);
+        for callback in callbacks.drain(..) {
+            callback(result.clone().map_err(|reason| io::Error::other(StoreError::SyncFailed(reason))));
         }
     }
 }
@@ -150,9 +149,9 @@ fn sync(db: &Db, shared: &Shared) -> Result<(), String> {
         return Err(reason.clone());
     }
     let start = Instant::now();
-    *shared.since.lock() = Some(start);
-    let result = db.raw().flush_wal(true).map_err(|error| db.disk_failed(&error));
-    *shared.since.lock() = None;
+    *shared.sync_started_at.lock() = Some(start);
+    let result = db.raw().flush_wal(true).map_err(|error| db.record_disk_failure(&error));
+    *shared.sync_started_at.lock() = None;
     let micros = u64::try_from(start.elapsed().as_micros()).unwrap_or(u64::MAX);
     shared.syncs.fetch_add(1, Ordering::Relaxed);
     shared.micros.fetch_add(micros, Ordering::Relaxed);
@@ -169,9 +168,9 @@ mod tests {
     use crate::config::StoreOptions;
 
     #[test]
-    fn every_callback_is_called_once_and_dropping_waits_for_them() {
-        let folder = tempfile::tempdir().expect("folder");
-        let db = Arc::new(Db::open(folder.path(), &StoreOptions::default()).expect("open"));
+    fn every_callback_runs_once_before_drop_returns() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let db = Arc::new(Db::open(dir.path(), &StoreOptions::default()).expect("open"));
         let wal = WalSync::start(db).expect("thread");
         let called = Arc::new(AtomicU64::new(0));
         for _ in 0..100 {
@@ -188,11 +187,11 @@ mod tests {
     }
 
     #[test]
-    fn after_a_failed_sync_nothing_is_promised() {
-        let folder = tempfile::tempdir().expect("folder");
-        let db = Arc::new(Db::open(folder.path(), &StoreOptions::default()).expect("open"));
+    fn sync_failure_is_permanent() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let db = Arc::new(Db::open(dir.path(), &StoreOptions::default()).expect("open"));
         let wal = WalSync::start(db).expect("thread");
-        wal.fail("disk gone");
+        wal.inject_failure("disk gone");
         assert!(wal.wait_blocking().is_err());
         assert!(matches!(wal.check(), Err(StoreError::SyncFailed(reason)) if reason == "disk gone"));
     }

@@ -1,4 +1,4 @@
-//! What replicas send and store: the code generated from `proto/dnc/raft/v1`.
+//! The wire and storage messages, generated from `proto/dnc/raft/v1`.
 
 use std::fmt;
 
@@ -12,13 +12,13 @@ mod generated {
 // A command may hold personal data, so only its size is ever printed.
 impl fmt::Debug for Entry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut shown = f.debug_struct("Entry");
-        shown.field("at", &self.at);
+        let mut debug = f.debug_struct("Entry");
+        debug.field("at", &self.at);
         match &self.payload {
-            None => shown.finish_non_exhaustive(),
-            Some(entry::Payload::Blank(_)) => shown.field("blank", &()).finish(),
-            Some(entry::Payload::Command(command)) => shown.field("command_bytes", &command.len()).finish(),
-            Some(entry::Payload::Membership(membership)) => shown.field("membership", membership).finish(),
+            None => debug.finish_non_exhaustive(),
+            Some(entry::Payload::Blank(_)) => debug.field("blank", &()).finish(),
+            Some(entry::Payload::Command(command)) => debug.field("command_bytes", &command.len()).finish(),
+            Some(entry::Payload::Membership(membership)) => debug.field("membership", membership).finish(),
         }
     }
 }

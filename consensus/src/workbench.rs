@@ -1,5 +1,4 @@
-//! A place where state machines run outside of a replica: for simulations, which bring a log, a network and crashes of
-//! their own and want the machine alone.
+//! Runs state machines without a Raft replica, for simulations that provide their own log, network and crashes.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -11,7 +10,7 @@ use crate::keyspace::{Epochs, Keyspace};
 use crate::machine::Transition;
 use crate::types::{GroupId, LogPosition};
 
-/// Gives out states that belong to no replica.
+/// Creates standalone keyspaces that belong to no replica.
 pub struct Workbench {
     epochs: Epochs,
 }
@@ -19,20 +18,21 @@ pub struct Workbench {
 // === impl Workbench ===
 
 impl Workbench {
-    /// A workbench whose states lie in this folder, which is empty.
-    pub fn open(folder: &Path) -> Result<Self, StoreError> {
-        let db = Db::open(folder, &StoreOptions::default())?;
+    /// Opens a workbench that stores its keyspaces in `dir`, which must be empty.
+    pub fn open(dir: &Path) -> Result<Self, StoreError> {
+        let db = Db::open(dir, &StoreOptions::default())?;
         Ok(Self { epochs: Epochs::new(Arc::new(db)) })
     }
 
-    /// An empty state, deleted when its last reader is gone.
-    pub fn state(&self, group: GroupId) -> Keyspace {
-        self.epochs.begin(group)
+    /// Creates an empty keyspace that is deleted when its last handle is dropped.
+    pub fn create_keyspace(&self, group: GroupId) -> Keyspace {
+        self.epochs.create_temporary(group)
     }
 }
 
 impl<'a> Transition<'a> {
-    /// One command on its way into a state of a [`Workbench`]. No applied position is kept with it.
+    /// Creates a transition for applying one command to a [`Workbench`] keyspace. It does not store the applied
+    /// position.
     pub fn on_workbench(group: GroupId, at: LogPosition, state: &'a Keyspace) -> Self {
         Transition::new(group, at, state, (Record::Applied.key(group), Vec::new()))
     }

@@ -1,7 +1,7 @@
-//! The hot paths of a check and of a load: parsing a number, evaluating rules, looking into a block,
-//! building blocks.
+//! Benchmarks for the hot paths of checks and imports: parsing numbers, evaluating rules, and querying and building
+//! blocks.
 
-#![allow(missing_docs, clippy::unwrap_used, reason = "a bench, not an interface")]
+#![allow(missing_docs, clippy::unwrap_used, reason = "benchmark code")]
 
 use std::hint::black_box;
 
@@ -11,7 +11,7 @@ use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::rule::{Pattern, Rule, RuleSet};
 
-/// A small generator, so that every run measures the same numbers.
+/// A fixed-seed xorshift generator, so that every run measures the same numbers.
 fn pseudo_random(count: usize) -> impl Iterator<Item = u64> {
     let mut state = 0x9e37_79b9_7f4a_7c15_u64;
     (0..count).map(move |_| {
@@ -38,15 +38,15 @@ fn contains(c: &mut Criterion) {
         builder.build()
     };
     let lines: Vec<u16> = pseudo_random(1_024).map(|value| (value % 10_000) as u16).collect();
-    let mut at = 0;
+    let mut index = 0;
     for (name, block) in
         [("dense, 5000 lines", block(2)), ("sparse, 500 lines", block(20)), ("sparse, 50 lines", block(200))]
     {
         let blocks: Vec<Block> = vec![block];
         group.bench_function(name, |b| {
             b.iter(|| {
-                at = (at + 1) % lines.len();
-                black_box(&blocks[0]).contains(black_box(lines[at]))
+                index = (index + 1) % lines.len();
+                black_box(&blocks[0]).contains(black_box(lines[index]))
             });
         });
     }
@@ -57,7 +57,7 @@ fn build(c: &mut Criterion) {
     const COUNT: usize = 20_000_000;
     let mut group = c.benchmark_group("build");
     group.sample_size(10).throughput(Throughput::Elements(COUNT as u64));
-    // 20 million numbers over 65,536 exchanges: what a large part of the national registry looks like.
+    // 20 million numbers over 65,536 exchanges, similar to a large part of the national registry.
     let random: Vec<PhoneNumber> = pseudo_random(COUNT)
         .map(|value| PhoneNumber::from_national(2_000_000_000 + value % 655_360_000, 1).unwrap())
         .collect();
@@ -75,7 +75,7 @@ fn build(c: &mut Criterion) {
     group.finish();
 }
 
-/// A thousand rules, a quarter of each type: those of one tenant, and global ones.
+/// 1,000 rules, 250 of each type. Some belong to one tenant and the rest are global.
 fn rules() -> RuleSet {
     let area = |n: usize| format!("{}", 201 + n % 700);
     let rules = (0..1_000).map(|n| {
@@ -103,11 +103,11 @@ fn evaluate_rules(c: &mut Criterion) {
         .map(|value| PhoneNumber::from_national(2_010_000_000 + value % 7_000_000_000, 1).unwrap())
         .collect();
     let mut group = c.benchmark_group("1,000 rules, 250 of each type");
-    let mut at = 0;
+    let mut index = 0;
     group.bench_function("any number", |b| {
         b.iter(|| {
-            at = (at + 1) % numbers.len();
-            black_box(&rules).matching(black_box(numbers[at]), TenantId(1)).len()
+            index = (index + 1) % numbers.len();
+            black_box(&rules).matching(black_box(numbers[index]), TenantId(1)).len()
         });
     });
     let hit = PhoneNumber::parse("2015550013").unwrap();

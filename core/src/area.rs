@@ -1,7 +1,6 @@
-//! Areas: what coverage is counted by.
+//! Areas, the unit of list coverage: an area code in North America, and a whole country elsewhere.
 //!
-//! A registry covers some areas and not others, and a number in an area that it does not cover is *not covered*, never
-//! clear. In North America an area is an area code; elsewhere it is a whole country.
+//! A registry covers only some areas. A number outside them is *not covered*, never clear.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -12,15 +11,15 @@ use serde::{Deserialize, Serialize};
 use crate::block::BlockId;
 use crate::number::{MAX_DIGITS, MIN_DIGITS, PhoneNumber};
 
-/// An area code of the North American plan, or the calling code of another country.
+/// An area code of the North American Numbering Plan (NANP), or the calling code of another country.
 ///
-/// Displayed and read as `201` or `+65`. Inside, an area code carries the country digit (1201), so the two kinds never
-/// meet: North American areas are 1000 to 1999, country codes stay below 1000.
+/// Formatted and parsed as `201` or `+65`. Internally, an area code includes the country digit (1201), so the two kinds
+/// cannot collide: NANP areas are 1000 to 1999, and country codes are below 1000.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "u16", into = "u16")]
 pub struct Area(u16);
 
-/// A text or an integer that names no area.
+/// The string or integer is not a valid area.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("invalid area code: expected one such as 201 or 1201, or a country code such as +65")]
 pub struct AreaError;
@@ -28,16 +27,15 @@ pub struct AreaError;
 // === impl Area ===
 
 impl Area {
-    /// All areas are below this one as integers.
+    /// The exclusive upper bound of [`Self::to_u16`].
     pub const END: u16 = 2_000;
 
     /// The area of a number.
-    pub fn of(number: PhoneNumber) -> Self {
+    pub fn from_number(number: PhoneNumber) -> Self {
         number.area()
     }
 
-    /// The North American area with this three-digit code. Codes that no carrier uses are areas too: lists contain
-    /// them.
+    /// The North American area with this 3-digit code. Unassigned codes are accepted, because lists contain them.
     pub fn nanp(area_code: u16) -> Result<Self, AreaError> {
         match area_code {
             0..=999 => Ok(Self(1_000 + area_code)),
@@ -45,12 +43,12 @@ impl Area {
         }
     }
 
-    /// The country with this calling code; country 1 is divided into area codes and is no area itself.
+    /// The country with this calling code. Rejects code 1, which is divided into area codes.
     pub fn country(code: u16) -> Result<Self, AreaError> {
         if is_country_code(code) && code != 1 { Ok(Self(code)) } else { Err(AreaError) }
     }
 
-    /// `code` comes out of a valid number.
+    /// Skips validation: `code` must come from a valid phone number.
     pub(crate) const fn from_code(code: u16) -> Self {
         Self(code)
     }
@@ -65,19 +63,20 @@ impl Area {
         self.0 >= 1_000
     }
 
-    /// Whether the number lies in this area.
+    /// Whether the number is in this area.
     #[inline]
     pub fn contains(self, number: PhoneNumber) -> bool {
         number.area() == self
     }
 
-    /// The thousand blocks of a North American area, such as 1201000 to 1201999. Elsewhere the length of numbers varies
-    /// and there is no one range: see [`Self::block_ranges`].
+    /// The 1,000 block IDs of a North American area, such as 1201000 to 1201999. Returns `None` for other countries,
+    /// whose numbers vary in length: see [`Self::block_ranges`].
     pub fn blocks(self) -> Option<RangeInclusive<u64>> {
         self.is_nanp().then(|| u64::from(self.0) * 1_000..=u64::from(self.0) * 1_000 + 999)
     }
 
-    /// All ranges of blocks that can hold numbers of this area: one in North America, elsewhere one for each length.
+    /// The ranges of block IDs that can contain this area's numbers: one range in North America, and one per number
+    /// length elsewhere.
     pub fn block_ranges(self) -> Vec<RangeInclusive<u64>> {
         if let Some(range) = self.blocks() {
             return vec![range];
@@ -86,8 +85,8 @@ impl Area {
         let code_digits = self.0.checked_ilog10().map_or(1, |log| log + 1);
         (MIN_DIGITS..=MAX_DIGITS)
             .map(|digits| {
-                // A block has all digits of the number but four; the shortest number leaves three, as many as the
-                // longest code.
+                // Cannot underflow: a block ID is a number without its last 4 digits, so it has at least 3 digits, as
+                // many as the longest country code.
                 let scale = 10_u64.pow(digits - 4 - code_digits);
                 code * scale..=code * scale + (scale - 1)
             })
@@ -150,20 +149,22 @@ impl From<Area> for u16 {
     }
 }
 
-/// The country code that a number outside North America begins with, from its first three digits (200 to 999).
+/// Extracts the country code from the first 3 digits (200 to 999) of a number outside North America.
 ///
-/// Country codes are 1, 7, the two-digit ones of ITU-T E.164 listed here, and three digits for everything else, so the
-/// first digits alone tell where the code ends.
+/// Country codes are prefix-free: they are 1, 7, the 2-digit ITU-T E.164 codes listed here, and otherwise 3 digits
+/// long.
 pub(crate) const fn country_code_of(leading: u16) -> u16 {
-    let two = leading / 10;
-    match two {
+    let first_two = leading / 10;
+    match first_two {
         70..=79 => 7,
-        20 | 27 | 30..=34 | 36 | 39 | 40 | 41 | 43..=49 | 51..=58 | 60..=66 | 81 | 82 | 84 | 86 | 90..=95 | 98 => two,
+        20 | 27 | 30..=34 | 36 | 39 | 40 | 41 | 43..=49 | 51..=58 | 60..=66 | 81 | 82 | 84 | 86 | 90..=95 | 98 => {
+            first_two
+        }
         _ => leading,
     }
 }
 
-/// Whether some country could have this calling code: 1, or what [`country_code_of`] can give.
+/// Whether `code` is a possible country calling code: 1, or a result of [`country_code_of`].
 pub const fn is_country_code(code: u16) -> bool {
     match code {
         1 | 7 => true,
@@ -184,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_lies_in_its_area_code_or_its_country() {
+    fn number_maps_to_area_code_or_country() {
         for (text, area) in [
             ("2015550100", "201"),
             ("+65 6123 4567", "+65"),
@@ -196,13 +197,13 @@ mod tests {
             ("+98 21 1234 5678", "+98"),
             ("+998 71 123 4567", "+998"),
         ] {
-            assert_eq!(Area::of(number(text)).to_string(), area);
-            assert_eq!(area.parse(), Ok(Area::of(number(text))));
+            assert_eq!(Area::from_number(number(text)).to_string(), area);
+            assert_eq!(area.parse(), Ok(Area::from_number(number(text))));
         }
     }
 
     #[test]
-    fn an_area_code_is_not_the_country_with_the_same_digits() {
+    fn area_code_differs_from_same_country_code() {
         let new_york: Area = "212".parse().unwrap();
         let morocco: Area = "+212".parse().unwrap();
         assert_ne!(new_york, morocco);
@@ -211,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn what_names_no_area_is_refused() {
+    fn invalid_areas_are_rejected() {
         for text in ["", "+", "1", "+1", "65", "20", "2201", "12012", "+0", "+065", "+201", "abc", "+6a", "2 1", "٢٠١"]
         {
             assert_eq!(text.parse::<Area>(), Err(AreaError), "{text}");
@@ -219,14 +220,14 @@ mod tests {
     }
 
     #[test]
-    fn an_area_code_holds_a_thousand_blocks() {
+    fn area_code_spans_1000_blocks() {
         let area: Area = "201".parse().unwrap();
         assert_eq!(area.blocks(), Some(1_201_000..=1_201_999));
         assert_eq!("+65".parse::<Area>().unwrap().blocks(), None);
     }
 
     #[test]
-    fn a_stored_area_is_checked_when_it_is_read() {
+    fn deserialization_validates_area() {
         assert_eq!(serde_json::to_string(&"201".parse::<Area>().unwrap()).unwrap(), "1201");
         for text in ["1", "0", "650", "2000", "65535"] {
             assert!(serde_json::from_str::<Area>(text).is_err(), "{text}");
@@ -235,7 +236,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_area_is_read_back_as_displayed(code in any::<u16>()) {
+        fn display_round_trips(code in any::<u16>()) {
             if let Ok(area) = Area::try_from(code) {
                 prop_assert_eq!(area.to_string().parse(), Ok(area));
                 prop_assert_eq!(area.to_u16(), code);
@@ -243,7 +244,7 @@ mod tests {
         }
 
         #[test]
-        fn block_ranges_hold_the_numbers_of_the_area_and_no_others(
+        fn block_ranges_cover_exactly_the_area(
             value in 1_000_000_u64..1_000_000_000_000_000, code in 2_u16..2_000,
         ) {
             if let (Ok(number), Ok(area)) = (PhoneNumber::from_u64(value), Area::try_from(code)) {

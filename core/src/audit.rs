@@ -1,7 +1,8 @@
-//! What the catalog holds for the audit log: whether one is open, each tenant's policy, and the changes that wait for it.
+//! Audit log state in the catalog: the open log, each tenant's audit policy, and catalog changes that are not archived
+//! yet.
 //!
-//! A change and its record are one entry of one Raft log, so neither exists without the other. The records wait here, or in the
-//! [`crate::journal`] of a shard, until a router has put them into the archive (`docs/adr/0030`).
+//! A change and its audit record share one Raft log entry, so neither can exist without the other. Records are queued
+//! here, or in a shard's [`crate::journal`], until a router archives them (`docs/adr/0030`).
 
 use std::sync::Arc;
 
@@ -11,123 +12,126 @@ use crate::catalog::Change;
 use crate::ids::TenantId;
 use crate::shared_map::SharedMap;
 
-/// The feature level from which on there is an audit log.
+/// The lowest cluster feature level that supports the audit log.
 pub const LEVEL: u32 = 4;
-/// Five years with two leap days: 16 CFR 310.5(a).
-pub const KEEP_DAYS: u16 = 5 * 365 + 2;
-/// Most changes of the catalog that wait for the archive. Beyond them callers' changes are refused.
-pub const MAX_WAITING: usize = 20_000;
+/// 5 years including 2 leap days, per 16 CFR 310.5(a).
+pub const DEFAULT_RETENTION_DAYS: u16 = 5 * 365 + 2;
+/// The maximum number of unarchived catalog changes. At this limit, changes requested by clients are rejected.
+pub const MAX_UNARCHIVED_CHANGES: usize = 20_000;
 
-/// Who makes a change.
+/// The author of a change.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Actor {
-    /// Their API key or token, by name and id; empty if they showed none, or if the router acts by itself.
+    /// The name and ID of the client's API key or token. Empty if the client sent none, or if the router initiated the
+    /// change.
     pub key: String,
-    /// The router that they called.
+    /// The router that handled the request.
     pub router: String,
-    /// When, milliseconds since 1970.
+    /// The time of the change, in Unix milliseconds.
     pub at_ms: u64,
 }
 
-/// What becomes of a tenant's checks.
+/// How a tenant's checks are recorded in the audit log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Recording {
-    /// They leave no record.
+pub enum RecordingMode {
+    /// Checks are not recorded.
     Off,
-    /// They are answered first. A router that dies takes its last records along, and the log names that gap.
+    /// The response does not wait for the record. If a router crashes, its latest records are lost, and the log reports
+    /// the gap.
     #[default]
     BestEffort,
-    /// They are answered once their records are replicated, or else as UNKNOWN.
+    /// The response waits until the record is replicated. If that fails, the verdict is UNKNOWN.
     Strict,
 }
 
-/// How a tenant's records are made and kept.
+/// A tenant's audit recording and retention settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Policy {
-    /// Whether checks wait for their records.
-    pub recording: Recording,
-    /// Days that records of checks are kept.
+pub struct TenantAuditPolicy {
+    /// Whether checks are recorded, and whether responses wait for that.
+    pub recording: RecordingMode,
+    /// Retention of check records, in days.
     pub keep_checks: u16,
-    /// The same for changes.
+    /// Retention of change records, in days.
     pub keep_changes: u16,
-    /// The same for calls.
+    /// Retention of call records, in days.
     pub keep_calls: u16,
-    /// Why nothing expires and nobody is erased, while there is a legal hold.
+    /// The reason for a legal hold, if there is one. A hold suspends expiration and erasure.
     pub hold: Option<String>,
 }
 
-/// The audit log, as far as the catalog knows of it.
+/// The part of the audit log's state that the catalog stores.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Audit {
-    /// While there is none, nothing is recorded.
+pub struct AuditState {
+    /// The open log. Nothing is recorded while this is `None`.
     pub log: Option<OpenLog>,
-    /// Changes that are not in the archive yet, by the revisions that they made.
-    pub waiting: SharedMap<u64, Arc<Waiting>>,
+    /// Unarchived changes, keyed by the catalog revision that each produced.
+    pub waiting: SharedMap<u64, Arc<UnarchivedChange>>,
 }
 
-/// The log that records go to.
+/// The audit log that currently receives records.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OpenLog {
-    /// The public key that signs its checkpoints, as a verifier key of a signed note.
+    /// The public key that verifies the log's checkpoints, in the signed-note verifier key format.
     pub key: String,
-    /// The revision at which it was opened.
+    /// The catalog revision at which the log was opened.
     pub since: u64,
 }
 
-/// A change of the catalog that is not in the archive yet.
+/// A catalog change that is queued for the audit archive.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Waiting {
-    /// The revision that it made.
+pub struct UnarchivedChange {
+    /// The catalog revision that the change produced.
     pub revision: u64,
-    /// Who made it; none if a voter or a node did.
+    /// The author, or `None` if a meta voter or a node made the change.
     pub by: Option<Actor>,
-    /// The tenant that it is about; none if it is about the whole cluster.
+    /// The affected tenant, or `None` for a cluster-wide change.
     pub tenant: Option<TenantId>,
     /// The change.
     pub change: Change,
 }
 
-// === impl Recording ===
+// === impl RecordingMode ===
 
-impl Recording {
-    /// All of them.
-    pub const ALL: [Recording; 3] = [Recording::Off, Recording::BestEffort, Recording::Strict];
+impl RecordingMode {
+    /// Every mode.
+    pub const ALL: [RecordingMode; 3] = [RecordingMode::Off, RecordingMode::BestEffort, RecordingMode::Strict];
 
-    /// The word for it in requests and answers.
+    /// The mode's name in the API.
     pub fn as_str(self) -> &'static str {
         match self {
-            Recording::Off => "off",
-            Recording::BestEffort => "best_effort",
-            Recording::Strict => "strict",
+            RecordingMode::Off => "off",
+            RecordingMode::BestEffort => "best_effort",
+            RecordingMode::Strict => "strict",
         }
     }
 }
 
-// === impl Policy ===
+// === impl TenantAuditPolicy ===
 
-impl Default for Policy {
+impl Default for TenantAuditPolicy {
     fn default() -> Self {
-        Policy {
-            recording: Recording::default(),
-            keep_checks: KEEP_DAYS,
-            keep_changes: KEEP_DAYS,
-            keep_calls: KEEP_DAYS,
+        TenantAuditPolicy {
+            recording: RecordingMode::default(),
+            keep_checks: DEFAULT_RETENTION_DAYS,
+            keep_changes: DEFAULT_RETENTION_DAYS,
+            keep_calls: DEFAULT_RETENTION_DAYS,
             hold: None,
         }
     }
 }
 
-impl Policy {
-    /// Whether nobody has changed it. Then it is not written, and releases that do not know it read what they did.
+impl TenantAuditPolicy {
+    /// Whether this is the default policy. The default is not serialized, so the encoding stays the same for releases
+    /// that predate audit policies.
     pub fn is_default(&self) -> bool {
-        *self == Policy::default()
+        *self == TenantAuditPolicy::default()
     }
 }
 
-// === impl Audit ===
+// === impl AuditState ===
 
-impl Audit {
-    /// Whether there is nothing to write of it.
+impl AuditState {
+    /// Whether there is no state to serialize.
     pub fn is_empty(&self) -> bool {
         self.log.is_none() && self.waiting.is_empty()
     }

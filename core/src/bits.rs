@@ -1,14 +1,15 @@
-//! A bit for each number of a question: which of them a list holds. One pass fills it, and on the wire it is an eighth of a byte each.
+//! A bit vector with one bit per phone number of a query, set if a list contains that number. It is filled in one pass
+//! and sent in packed form.
 
 use smallvec::{SmallVec, smallvec};
 
-/// Things that are looked at together, at most.
-pub const CHUNK: usize = 64;
+/// The maximum number of items per chunk in [`Bits::from_chunks`].
+pub const CHUNK_LEN: usize = 64;
 
-/// So many bits; bit `i` is bit `i % 8`, from the lowest, of byte `i / 8`.
+/// A fixed-length bit vector. Bit `i` is bit `i % 8` of byte `i / 8`, least significant first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bits {
-    /// Those of one shard's share of a bulk lie in here, and need no memory of their own.
+    /// One shard's part of a bulk request fits inline, which avoids an allocation.
     bytes: SmallVec<[u8; 16]>,
     len: usize,
 }
@@ -16,104 +17,106 @@ pub struct Bits {
 // === impl Bits ===
 
 impl Bits {
-    /// What holds for each of `len` things.
-    pub fn of(len: usize, holds: impl Fn(usize) -> bool) -> Bits {
-        let byte =
-            |first: usize| (first..len.min(first + 8)).fold(0, |byte, at| byte | u8::from(holds(at)) << (at - first));
+    /// Creates `len` bits, where bit `i` is `predicate(i)`.
+    pub fn from_fn(len: usize, predicate: impl Fn(usize) -> bool) -> Bits {
+        let byte = |offset: usize| {
+            (offset..len.min(offset + 8)).fold(0, |byte, index| byte | u8::from(predicate(index)) << (index - offset))
+        };
         Bits { bytes: (0..len).step_by(8).map(byte).collect(), len }
     }
 
-    /// What holds for each of some things, which are looked at so many at a time: `look` says it of those of one chunk, from the
-    /// lowest bit. Chunks have 64 things at most.
-    pub fn of_chunks<T>(things: &[T], mut look: impl FnMut(&[T]) -> u64) -> Bits {
-        let mut bytes = SmallVec::with_capacity(things.len().div_ceil(8));
-        for chunk in things.chunks(CHUNK) {
-            bytes.extend_from_slice(&look(chunk).to_le_bytes()[..chunk.len().div_ceil(8)]);
+    /// Creates one bit per item, up to 64 at a time. `chunk_mask` returns the bits of one chunk, least significant
+    /// first.
+    pub fn from_chunks<T>(items: &[T], mut chunk_mask: impl FnMut(&[T]) -> u64) -> Bits {
+        let mut bytes = SmallVec::with_capacity(items.len().div_ceil(8));
+        for chunk in items.chunks(CHUNK_LEN) {
+            bytes.extend_from_slice(&chunk_mask(chunk).to_le_bytes()[..chunk.len().div_ceil(8)]);
         }
-        Bits { bytes, len: things.len() }
+        Bits { bytes, len: items.len() }
     }
 
-    /// `len` bits of which none is set.
-    pub fn none(len: usize) -> Bits {
+    /// Creates `len` unset bits.
+    pub fn zeros(len: usize) -> Bits {
         Bits { bytes: smallvec![0; len.div_ceil(8)], len }
     }
 
-    /// Also sets those that are set in others, of which the first belongs at this place. There must be room for all of them.
-    pub fn put(&mut self, first: usize, others: &Bits) {
-        assert!(first + others.len <= self.len, "there is room for them");
-        let (byte, shift) = (first / 8, first % 8);
-        for (at, bits) in others.bytes.iter().enumerate() {
+    /// ORs `other` into this vector, starting at bit `offset`. Panics if `other` does not fit.
+    pub fn or_at(&mut self, offset: usize, other: &Bits) {
+        assert!(offset + other.len <= self.len, "the bits must fit at this offset");
+        let (byte, shift) = (offset / 8, offset % 8);
+        for (index, bits) in other.bytes.iter().enumerate() {
             let [low, high] = (u16::from(*bits) << shift).to_le_bytes();
-            self.bytes[byte + at] |= low;
-            // Beyond the last there is none that is set.
+            self.bytes[byte + index] |= low;
+            // Padding bits are never set, so the next byte exists if `high` is nonzero.
             if high != 0 {
-                self.bytes[byte + at + 1] |= high;
+                self.bytes[byte + index + 1] |= high;
             }
         }
     }
 
-    /// `len` bits from the wire; none if these are not that many.
+    /// Decodes `len` bits. Returns `None` if the byte count is wrong or a padding bit is set.
     pub fn from_bytes(bytes: Vec<u8>, len: usize) -> Option<Bits> {
-        let spare = bytes.len() * 8 - len.min(bytes.len() * 8);
+        let padding = bytes.len() * 8 - len.min(bytes.len() * 8);
         let fits =
-            bytes.len() == len.div_ceil(8) && bytes.last().is_none_or(|last| last.leading_zeros() as usize >= spare);
+            bytes.len() == len.div_ceil(8) && bytes.last().is_none_or(|last| last.leading_zeros() as usize >= padding);
         fits.then_some(Bits { bytes: bytes.into(), len })
     }
 
-    /// The bytes for the wire.
+    /// Returns the wire encoding.
     pub fn into_bytes(self) -> Vec<u8> {
         self.bytes.into_vec()
     }
 
-    /// The bit at a place; false beyond the last.
+    /// The bit at `index`, or `false` if out of range.
     #[inline]
-    pub fn get(&self, at: usize) -> bool {
-        is_set(&self.bytes, at)
+    pub fn get(&self, index: usize) -> bool {
+        is_set(&self.bytes, index)
     }
 
-    /// The bytes, for those who look at many bits by [`is_set`].
+    /// The packed bytes, for testing many bits with [`is_set`].
     pub fn as_bytes(&self) -> &[u8] {
         &self.bytes
     }
 
-    /// How many there are.
+    /// The number of bits, set or not.
     pub fn len(&self) -> usize {
         self.len
     }
 
-    /// Whether there are none.
+    /// Whether the length is 0.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// Whether any is set.
+    /// Whether any bit is set.
     pub fn any(&self) -> bool {
         self.bytes.iter().any(|byte| *byte != 0)
     }
 
-    /// The places of those that are set, ascending.
+    /// The indexes of the set bits, in ascending order.
     pub fn ones(&self) -> impl Iterator<Item = usize> + '_ {
-        (0..self.len).filter(|at| self.get(*at))
+        (0..self.len).filter(|index| self.get(*index))
     }
 }
 
-/// The bit at a place, in bytes as [`Bits`] has them; false beyond the last.
+/// The bit at `index` of bytes in the layout of [`Bits`], or `false` if out of range.
 #[inline]
-pub fn is_set(bytes: &[u8], at: usize) -> bool {
-    bytes.get(at / 8).is_some_and(|byte| byte >> (at % 8) & 1 == 1)
+pub fn is_set(bytes: &[u8], index: usize) -> bool {
+    bytes.get(index / 8).is_some_and(|byte| byte >> (index % 8) & 1 == 1)
 }
 
-/// The 64 bits from a place on, the first of them lowest, in bytes as [`Bits`] has them; none is set beyond the last.
+/// Reads 64 bits starting at bit `offset`, least significant first, from bytes in the layout of [`Bits`]. Bits out of
+/// range are 0.
 #[inline]
-pub fn word(bytes: &[u8], first: usize) -> u64 {
-    let bytes = bytes.get(first / 8..).unwrap_or_default();
-    let mut read = [0; 16];
-    let read_now = bytes.len().min(9);
-    read[..read_now].copy_from_slice(&bytes[..read_now]);
-    (u128::from_le_bytes(read) >> (first % 8)) as u64
+pub fn word(bytes: &[u8], offset: usize) -> u64 {
+    let bytes = bytes.get(offset / 8..).unwrap_or_default();
+    let mut buffer = [0; 16];
+    let len = bytes.len().min(9);
+    buffer[..len].copy_from_slice(&bytes[..len]);
+    (u128::from_le_bytes(buffer) >> (offset % 8)) as u64
 }
 
-/// The places of the bits that are set, ascending.
+/// The indexes of the set bits, in ascending order.
 pub fn ones(mut bits: u64) -> impl Iterator<Item = usize> {
     std::iter::from_fn(move || {
         let lowest = (bits != 0).then(|| bits.trailing_zeros() as usize)?;
@@ -130,41 +133,41 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_put_in_comes_out_and_over_the_wire(bits in proptest::collection::vec(any::<bool>(), 0..90)) {
-            let made = Bits::of(bits.len(), |at| bits[at]);
-            prop_assert!((0..bits.len()).all(|at| made.get(at) == bits[at]));
-            prop_assert!(!made.get(bits.len()));
-            let ones: Vec<usize> = bits.iter().enumerate().filter(|(_, bit)| **bit).map(|(at, _)| at).collect();
-            prop_assert_eq!(made.ones().collect::<Vec<_>>(), ones);
-            prop_assert_eq!(made.any(), bits.contains(&true));
-            for first in 0..bits.len() + 9 {
-                let expected = (first..bits.len()).take(CHUNK).filter(|at| bits[*at]).map(|at| at - first);
-                prop_assert!(super::ones(word(made.as_bytes(), first)).eq(expected));
+        fn bits_round_trip(bits in proptest::collection::vec(any::<bool>(), 0..90)) {
+            let packed = Bits::from_fn(bits.len(), |index| bits[index]);
+            prop_assert!((0..bits.len()).all(|index| packed.get(index) == bits[index]));
+            prop_assert!(!packed.get(bits.len()));
+            let ones: Vec<usize> = bits.iter().enumerate().filter(|(_, bit)| **bit).map(|(index, _)| index).collect();
+            prop_assert_eq!(packed.ones().collect::<Vec<_>>(), ones);
+            prop_assert_eq!(packed.any(), bits.contains(&true));
+            for offset in 0..bits.len() + 9 {
+                let expected = (offset..bits.len()).take(CHUNK_LEN).filter(|index| bits[*index]).map(|index| index - offset);
+                prop_assert!(super::ones(word(packed.as_bytes(), offset)).eq(expected));
             }
-            let bytes = made.clone().into_bytes();
-            prop_assert_eq!(Bits::from_bytes(bytes.clone(), bits.len()), Some(made));
+            let bytes = packed.clone().into_bytes();
+            prop_assert_eq!(Bits::from_bytes(bytes.clone(), bits.len()), Some(packed));
             prop_assert_eq!(Bits::from_bytes(bytes, bits.len() + 8), None);
         }
     }
 
     proptest! {
         #[test]
-        fn sections_that_are_put_together_keep_their_places(
+        fn or_at_concatenates_sections(
             sections in proptest::collection::vec(proptest::collection::vec(any::<bool>(), 0..20), 0..8),
         ) {
             let all = sections.concat();
-            let mut together = Bits::none(all.len());
-            let mut first = 0;
+            let mut combined = Bits::zeros(all.len());
+            let mut offset = 0;
             for section in &sections {
-                together.put(first, &Bits::of(section.len(), |at| section[at]));
-                first += section.len();
+                combined.or_at(offset, &Bits::from_fn(section.len(), |index| section[index]));
+                offset += section.len();
             }
-            prop_assert_eq!(together, Bits::of(all.len(), |at| all[at]));
+            prop_assert_eq!(combined, Bits::from_fn(all.len(), |index| all[index]));
         }
     }
 
     #[test]
-    fn bits_beyond_the_last_are_refused() {
+    fn set_padding_bits_are_rejected() {
         assert!(Bits::from_bytes(vec![0b0000_0111], 3).is_some());
         assert!(Bits::from_bytes(vec![0b0000_1000], 3).is_none());
         assert!(Bits::from_bytes(vec![0xff, 0xff], 16).is_some());

@@ -1,36 +1,35 @@
-//! Cells: small values that one shard keeps for the routers, which take turns by them. A value is replaced only by one that was made
-//! from it.
+//! Cells: small values that routers use to coordinate. One shard stores them, and every update is a compare-and-set.
 
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{RequestId, ShardId};
 
-/// The shard that keeps them.
+/// The shard that stores all cells.
 pub const CELL_SHARD: ShardId = ShardId(0);
 
-/// Which one.
+/// Identifies a cell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum CellName {
     /// The head of the audit log.
     AuditHead,
-    /// Who delivers webhooks, and how far each has come.
+    /// The router that delivers webhooks, and each webhook's progress.
     Deliveries,
     /// The events that one webhook's target has rejected. From feature level 5, like those below.
     Parked(RequestId),
     /// One webhook's last delivery attempts.
     DeliveryLog(RequestId),
-    /// The last message and the last refusal of each inbound webhook.
+    /// The last message and the last rejection of each inbound webhook.
     InboundActivity,
     /// When a router last started a scheduled backup.
     BackupStart,
 }
 
-/// What a cell holds. Nodes do not look into it.
+/// A cell's versioned value, which is opaque to nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cell {
-    /// Counts its changes; 0 before the first.
+    /// Incremented by each write. 0 if the cell was never written.
     pub version: u64,
-    /// What a router has written.
+    /// The value that a router wrote.
     #[serde(with = "serde_bytes")]
     pub bytes: Vec<u8>,
 }
@@ -38,8 +37,8 @@ pub struct Cell {
 // === impl Cell ===
 
 impl Cell {
-    /// Whether it may take the place of the stored one: it was made from that, or it is that, sent again.
-    pub fn follows(&self, stored: &Cell) -> bool {
+    /// Whether this value is the next version of `stored`, or a retry of the write that stored it.
+    pub fn can_replace(&self, stored: &Cell) -> bool {
         self.version == stored.version + 1 || self == stored
     }
 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::ids::{RegistryId, TenantId};
 use crate::record::Record;
 
-/// What happened to an entry.
+/// The type of change to an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ChangeKind {
     /// It was added, granted or verified.
@@ -19,10 +19,10 @@ pub enum ChangeKind {
     Erased,
 }
 
-/// What several changed entries have in common.
+/// The fields that a group of changed entries share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeGroup {
-    /// What happened to them.
+    /// The type of change.
     pub kind: ChangeKind,
     /// Their tenant.
     pub tenant: TenantId,
@@ -35,13 +35,13 @@ pub struct ChangeGroup {
 pub struct EntryChange {
     /// When it was made, in milliseconds since 1970.
     pub at_ms: u64,
-    /// What happened.
+    /// The type of change.
     pub kind: ChangeKind,
     /// The entry. After an [`ChangeKind::Active`] change it has no removal, even if it was removed since.
     pub record: Record,
 }
 
-/// Consecutive changes of one shard. Positions count the changes before them.
+/// Consecutive changes of one shard. A position is the number of changes that precede it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangePage {
     /// The position before the first change. It differs from the requested one if the feed does not have that position.

@@ -1,15 +1,15 @@
-//! What is written to a shard's log, and what comes back.
+//! The commands in a shard's Raft log, and their replies. A *suppression* is an opt-out.
 //!
-//! Routers make these; nodes apply them. Every command is safe to repeat: a repeated one is
-//! recognised by its request id, its version's state or its revision, and changes nothing.
+//! Routers create commands and nodes apply them. Commands are safe to retry: a duplicate is detected by its request ID,
+//! its version's state or its revision, and changes nothing.
 
-pub(crate) mod alike;
+pub(crate) mod grouped_additions;
 mod reply;
 
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
-pub use self::reply::{Changed, Seal, ShardRefusal, ShardReply};
+pub use self::reply::{DiffCounts, SealSummary, ShardRejection, ShardReply};
 use crate::audit::Actor;
 use crate::block::{Block, BlockId};
 use crate::cell::{Cell, CellName};
@@ -21,241 +21,244 @@ use crate::number::PhoneNumber;
 use crate::record::Record;
 use crate::suppression::{Removal, Suppression};
 
-/// Most bytes of blocks in one run: a log entry stays under 1 MB.
+/// The maximum size of the blocks in one [`BlockRun`]. It keeps a log entry under 1 MB.
 pub const MAX_RUN_BYTES: usize = 256 << 10;
 
-/// Most entries that one command adds.
+/// The maximum number of entries that one command can add.
 pub const MAX_BATCH: usize = 500;
 
-/// Most entries that one sweep ends, and most blocks that one prune looks at.
+/// The maximum number of entries that one sweep expires, and of blocks that one prune scans.
 pub const MAX_SWEEP: u32 = 1_000;
 
 /// One entry of a shard's log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ShardCommand {
-    /// Lists a number in a live registry.
+    /// Adds an opt-out.
     Suppress(Addition),
-    /// Lists several numbers, all or none. Each entry has an id of its own.
+    /// Adds several opt-outs atomically. Each has its own ID.
     SuppressMany {
-        /// Names this request.
+        /// The idempotency key.
         request: RequestId,
         /// The entries, at most [`MAX_BATCH`].
-        #[serde(with = "alike")]
+        #[serde(with = "grouped_additions")]
         additions: Vec<Addition>,
     },
-    /// Removes the entries that it names, and no others; what they were stays readable as a trace.
-    Release {
-        /// Names this request.
+    /// Removes exactly the specified opt-outs. They remain readable as history.
+    #[serde(rename = "Release")]
+    Unsuppress {
+        /// The idempotency key.
         request: RequestId,
         /// The number.
         number: PhoneNumber,
-        /// The live registry.
+        /// The opt-out registry.
         registry: RegistryId,
-        /// Whose entries.
+        /// The tenant that owns the opt-outs.
         tenant: TenantId,
-        /// The entries to remove, as the requester saw them.
+        /// The IDs of the opt-outs to remove, as the requester read them.
         entries: Vec<RequestId>,
-        /// Who, when, why.
+        /// The author, time and reason of the removal.
         removal: Removal,
     },
-    /// Notes that somebody made sure that entries still hold.
+    /// Records that a number's opt-outs were confirmed to be still valid.
     Verify {
-        /// Names this request.
+        /// The idempotency key.
         request: RequestId,
         /// The number.
         number: PhoneNumber,
-        /// The live registry.
+        /// The opt-out registry.
         registry: RegistryId,
-        /// Whose entries.
+        /// The tenant that owns the opt-outs.
         tenant: TenantId,
-        /// When, milliseconds since 1970.
+        /// The verification time, in Unix milliseconds.
         verified_ms: u64,
     },
-    /// Exempts a number from federal and state listings, for one tenant. Refused if it rests on a day up to that of the
-    /// person's last request not to be called.
+    /// Exempts a number from federal and state listings for one tenant. Rejected if the purchase, inquiry or consent is
+    /// dated on or before the consumer's last opt-out.
     Grant {
         /// The number.
         number: PhoneNumber,
-        /// The exemption; its id is the request's id.
+        /// The exemption. Its ID is the request ID.
         exemption: Exemption,
-        /// Grant it all the same: what it rests on came after that request, or the request was a mistake.
+        /// Skips the date check, for when the exemption's basis did follow the opt-out or the opt-out was a mistake.
         #[serde(default)]
         force: bool,
     },
-    /// Ends the exemptions that it names, or what has taken their place; if it names none, all that stand. What they
-    /// were stays readable as a trace, and what rests on a day up to this one is not granted, also if none stood.
+    /// Revokes exemptions, which remain readable as history. Afterward, exemptions dated on or before the revocation
+    /// are rejected, even if there was nothing to revoke.
     Revoke {
-        /// Names this request.
+        /// The idempotency key.
         request: RequestId,
         /// The number.
         number: PhoneNumber,
-        /// Whose exemptions.
+        /// The tenant that owns the exemptions.
         tenant: TenantId,
-        /// The exemptions to end.
+        /// The exemptions to revoke. A superseded ID refers to its replacement. Empty means all active exemptions.
         exemptions: Vec<RequestId>,
-        /// Who, when, why.
+        /// The author, time and reason of the revocation.
         removal: Removal,
     },
-    /// Exempts several numbers, each on its own, as a file says it that comes again and again: what is known already is
-    /// granted once, and a later day takes the place of an earlier one of the same ground and source.
+    /// Grants several exemptions independently, for files that are imported repeatedly. An existing exemption is not
+    /// duplicated, and one with a later date supersedes one with the same basis and source.
     GrantMany {
-        /// At most [`MAX_BATCH`]. Each has an id of its own.
+        /// At most [`MAX_BATCH`] exemptions, each with its own ID.
         grants: Vec<(PhoneNumber, Exemption)>,
         /// Also grant exemptions that their source has withdrawn.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         restore_withdrawn: bool,
     },
-    /// Ends exemptions of several numbers: those that it names, or what has taken their place.
+    /// Revokes exemptions of several numbers. A superseded ID refers to its replacement.
     RevokeMany {
-        /// Whose.
+        /// The tenant that owns the exemptions.
         tenant: TenantId,
         /// At most [`MAX_BATCH`].
         exemptions: Vec<(PhoneNumber, RequestId)>,
-        /// Who, when, why. Without a request they ended with the file that they came from, and a later one can bring them
-        /// again.
+        /// The author, time and reason. Without a request ID, the exemptions were withdrawn by their source file, and a
+        /// later file can grant them again.
         removal: Removal,
     },
-    /// Ends suppressions and exemptions whose time has come.
+    /// Removes expired opt-outs and exemptions.
     Sweep {
-        /// A time that a majority of the shard's clocks have reached, milliseconds since 1970.
+        /// A time that the clocks of a majority of the shard's replicas have reached, in Unix milliseconds.
         now_ms: u64,
-        /// Most entries to end.
+        /// The maximum number of entries to expire.
         limit: u32,
     },
-    /// Adds to the counters of a day.
+    /// Adds to a tenant's daily counters.
     Count {
-        /// Names this request.
+        /// The idempotency key.
         request: RequestId,
-        /// Whose checks.
+        /// The tenant that made the checks.
         tenant: TenantId,
         /// The day, UTC.
         day: Date,
-        /// What to add.
+        /// The increments.
         counts: Box<Counts>,
     },
-    /// Stages part of a version.
+    /// Writes a range of blocks to a list version that is being imported.
     Stage {
-        /// Of which registry.
+        /// The version's registry.
         registry: RegistryId,
-        /// Which version.
+        /// The version being imported.
         version: VersionId,
-        /// The versions that it was made from, newest first.
+        /// The version's ancestors, newest first.
         ancestry: Vec<VersionId>,
-        /// The part.
-        run: Run,
+        /// The blocks to write.
+        run: BlockRun,
     },
-    /// Stages part of a version as changes of what it is made from.
+    /// Writes part of a list version as changes to its parent.
     Amend {
-        /// Of which registry.
+        /// The version's registry.
         registry: RegistryId,
-        /// Which version.
+        /// The version being imported.
         version: VersionId,
-        /// The versions that it was made from, newest first.
+        /// The version's ancestors, newest first.
         ancestry: Vec<VersionId>,
-        /// The changes, by block, ascending.
-        edits: Vec<Edit>,
+        /// The changes, in ascending block order.
+        edits: Vec<BlockEdit>,
     },
-    /// Says that all runs of a version are in: it becomes resident, and its checksum is reported.
+    /// Marks a version as complete. The shard loads it into memory and returns its checksum.
     Seal {
-        /// Of which registry.
+        /// The version's registry.
         registry: RegistryId,
-        /// Which version.
+        /// The version to seal.
         version: VersionId,
-        /// The versions that it was made from, newest first.
+        /// The version's ancestors, newest first.
         ancestry: Vec<VersionId>,
     },
-    /// Deletes what was staged of a version that was given up.
+    /// Deletes the staged blocks of a discarded version.
     Drop {
-        /// Of which registry.
+        /// The version's registry.
         registry: RegistryId,
-        /// Which version.
+        /// The discarded version.
         version: VersionId,
     },
-    /// Deletes blocks that no kept version needs, a part of the registry at a time.
+    /// Deletes blocks that no retained version needs. Each command scans part of the registry.
     Prune {
-        /// Of which registry.
+        /// The registry to prune.
         registry: RegistryId,
-        /// The versions whose content stays.
+        /// The versions to retain.
         keep: Vec<VersionId>,
-        /// The first block to look at.
+        /// The first block to scan.
         from: BlockId,
-        /// Most blocks to look at.
+        /// The maximum number of blocks to scan.
         limit: u32,
     },
-    /// From here on, no check may be judged by a catalog older than this.
+    /// After this entry, no check may be evaluated with a catalog older than `revision`.
     Barrier {
         /// The catalog revision.
         revision: u64,
     },
-    /// Says what a request is about before anything is done for it, wherever that will be done.
+    /// Binds a request ID to the request's content before any part of it is applied on any shard.
     Claim {
-        /// Names the request.
+        /// The ID to reserve.
         request: RequestId,
-        /// A hash of its content.
+        /// A hash of the request's content.
         content: u128,
     },
-    /// Takes a claim back: nothing was done for the request.
+    /// Releases the claim of a request that had no effect.
     Unclaim {
-        /// Names the request.
+        /// The reserved ID.
         request: RequestId,
     },
-    /// Takes entries of a backup, at most [`MAX_BATCH`], each with the id, the times and the removal that it had. One
-    /// that is there already stays as it is, but for a removal or a later verification that it lacks.
+    /// Restores up to [`MAX_BATCH`] entries from a backup, with their original IDs, times and removals. An existing
+    /// entry is unchanged, except that it gains a missing removal or a later verification.
     Restore {
         /// The entries.
         records: Vec<Record>,
     },
-    /// Erases what was said of a person. Once more it finds nothing to erase.
+    /// Erases the personal details stored for a number. A retry finds nothing to erase.
     Erase {
         /// The number.
         number: PhoneNumber,
-        /// Whose entries.
+        /// The tenant that owns the entries.
         tenant: TenantId,
-        /// Say what would be erased, and change nothing.
+        /// Reports what would be erased, without changing anything.
         dry_run: bool,
     },
-    /// Another command, whose changes of opt-outs and exemptions go into the feed, and perhaps the journal. Whoever looks at what a
-    /// command does looks at [`ShardCommand::bare`].
+    /// Wraps a command with its author. Its changes to opt-outs and exemptions go to the event feed and, if audited, to
+    /// the audit journal. Unwrap it with [`ShardCommand::into_parts`] before matching on a command.
     Attributed {
-        /// Who gives it.
+        /// The author.
         by: Attribution,
-        /// The command.
+        /// The wrapped command.
         command: Box<ShardCommand>,
     },
-    /// Puts records of a router into the journal.
+    /// Appends a router's audit records to the journal, the shard's queue for the audit archive.
     Record {
-        /// The records.
+        /// The encoded records.
         #[serde(with = "serde_bytes")]
         batch: Vec<u8>,
-        /// They are refused if the journal holds so many bytes already.
-        room: u64,
+        /// The journal's capacity in bytes. The batch is rejected if the journal has already reached it.
+        #[serde(rename = "room")]
+        capacity: u64,
     },
-    /// Deletes the beginning of the journal: it is in the archive.
+    /// Deletes archived entries from the start of the journal.
     Trim {
-        /// The last entry that is.
+        /// The last archived entry.
         through: Position,
     },
-    /// Replaces what a cell holds, unless somebody else has done so since it was read.
+    /// Writes a coordination cell, unless it has changed since it was read (compare-and-set).
     SetCell(CellName, Cell),
-    /// Adds to the feed of violations. What comes again is added again, with the same ids.
+    /// Appends to the violations feed. A retry appends the events again, with the same IDs.
     Publish(FeedEntry),
-    /// Another command, applied by the rules of feature level 5: its request ids are its tenant's own, and it does not restore an
-    /// exemption that its source has withdrawn. It is a variant and not a flag, so that an older replica stops instead of diverging.
+    /// Wraps a command that is applied with the rules of feature level 5: request IDs are scoped to the tenant, and an
+    /// exemption that its source has withdrawn is not restored. This is a variant and not a flag, so that an older
+    /// replica stops instead of diverging.
     Level5(Box<ShardCommand>),
 }
 
-/// Who gives a command, and when.
+/// The author of a command, and whether the command is audited.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Attribution {
-    /// Who, and when.
+    /// The author and the time.
     pub actor: Actor,
-    /// Whether an audit log is open, so that somebody will archive the journal.
+    /// Whether an audit log is open, which means that a router will archive the journal.
     pub is_audited: bool,
 }
 
-/// The complete content of a range of blocks, as far as they belong to the shard: a block in the range that is not named is empty.
+/// The complete content of the shard's blocks in an ID range. A block in the range that is omitted is empty.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Run {
+pub struct BlockRun {
     /// First block of the range.
     pub first: BlockId,
     /// Last block of the range, inclusive.
@@ -264,46 +267,46 @@ pub struct Run {
     pub blocks: Vec<(BlockId, Block)>,
 }
 
-/// A number to be listed in a live registry.
+/// An opt-out to add.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Addition {
     /// The number.
     pub number: PhoneNumber,
-    /// The live registry.
+    /// The opt-out registry.
     pub registry: RegistryId,
-    /// The entry; its id is the request's id.
+    /// The opt-out. Its ID is the request ID.
     pub suppression: Suppression,
 }
 
-/// What changes in one block.
+/// The changes to one block.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Edit {
+pub struct BlockEdit {
     /// The block.
     pub block: BlockId,
-    /// Numbers that come in.
+    /// The numbers to add.
     pub add: Block,
-    /// Numbers that go. None of them is in `add`.
+    /// The numbers to remove. Disjoint from `add`.
     pub drop: Block,
 }
 
 // === impl ShardCommand ===
 
 impl ShardCommand {
-    /// What it does, and who gives it if it says so.
-    pub fn bare(self) -> (Option<Attribution>, ShardCommand) {
+    /// Removes any wrappers, returning the attribution (if any) and the inner command.
+    pub fn into_parts(self) -> (Option<Attribution>, ShardCommand) {
         match self {
-            ShardCommand::Attributed { by, command } => (Some(by), command.bare().1),
-            ShardCommand::Level5(command) => command.bare(),
+            ShardCommand::Attributed { by, command } => (Some(by), command.into_parts().1),
+            ShardCommand::Level5(command) => command.into_parts(),
             command => (None, command),
         }
     }
 
-    /// Whether it can change an opt-out or an exemption, and so leaves events and records.
+    /// Whether the command can change an opt-out or an exemption, and so produces events and audit records.
     pub fn is_recorded(&self) -> bool {
         match self {
             ShardCommand::Suppress(_)
             | ShardCommand::SuppressMany { .. }
-            | ShardCommand::Release { .. }
+            | ShardCommand::Unsuppress { .. }
             | ShardCommand::Verify { .. }
             | ShardCommand::Grant { .. }
             | ShardCommand::Revoke { .. }

@@ -1,40 +1,39 @@
-//! What was checked, counted: by day and tenant, for reports.
+//! Check statistics per day and tenant, for reports.
 //!
-//! Routers count, and add what they counted to the shards' records every few seconds, so a report
-//! survives their restarts.
+//! Routers count in memory and flush to the shards every few seconds, so reports survive router restarts.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::verdict::{Cause, Judgement, Verdict};
+use crate::verdict::{Cause, Evaluation, Verdict};
 
 /// Counters of one day and one tenant.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counts {
-    /// Numbers judged.
+    /// Phone numbers checked.
     pub checks: u64,
-    /// Judged CLEAR.
+    /// CLEAR verdicts.
     pub clear: u64,
-    /// Judged LISTED: calls that would have been violations.
+    /// LISTED verdicts: calls that would have been violations.
     pub listed: u64,
-    /// Judged UNKNOWN, by cause.
+    /// UNKNOWN verdicts, by cause.
     pub unknown: BTreeMap<String, u64>,
-    /// Reasons given, each number once under each of its reasons.
+    /// Checked numbers by verdict reason. A number counts once for each of its reasons.
     pub reasons: BTreeMap<String, u64>,
-    /// Numbers whose listing an exemption lifted.
+    /// Numbers whose listing was overridden by an exemption.
     pub exempted: u64,
-    /// Texts that were no numbers.
+    /// Inputs that were not valid phone numbers.
     pub errors: u64,
-    /// Time that checks took, summed over requests, microseconds.
+    /// The total duration of all check requests, in microseconds.
     pub micros: u64,
-    /// Requests: single checks, bulks, batches of streams.
+    /// Requests: single checks, bulk requests and stream batches.
     pub requests: u64,
-    /// Suppressions added.
+    /// Opt-outs added.
     pub suppressions_added: u64,
-    /// Suppressions removed.
+    /// Opt-outs removed.
     pub suppressions_removed: u64,
-    /// Calls at the gate, by the words of [`crate::gate::Passage`].
+    /// Calls allowed or denied by the gate, keyed by the names of [`crate::gate::GateOutcome`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub gate: BTreeMap<String, u64>,
     /// The [`HourlyCounter`]s by hour of the UTC day. Set from feature level 5.
@@ -56,7 +55,7 @@ pub enum HourlyCounter {
 }
 
 impl HourlyCounter {
-    /// The most keys in [`Counts::hours`].
+    /// The maximum number of keys in [`Counts::hours`].
     pub const MAX_KEYS: usize = 24 * 4;
 
     fn key(self, hour: i8) -> String {
@@ -73,19 +72,19 @@ impl HourlyCounter {
 // === impl Counts ===
 
 impl Counts {
-    /// Counts a judgement of so many numbers.
-    pub fn judged(&mut self, judgement: &Judgement, numbers: u64) {
+    /// Counts `numbers` checks that all had this evaluation.
+    pub fn record_evaluation(&mut self, evaluation: &Evaluation, numbers: u64) {
         self.checks += numbers;
-        match judgement.verdict {
+        match evaluation.verdict {
             Verdict::Clear => self.clear += numbers,
             Verdict::Listed => self.listed += numbers,
-            Verdict::Unknown(cause) => bump(&mut self.unknown, Cause::as_str(cause), numbers),
+            Verdict::Unknown(cause) => increment(&mut self.unknown, Cause::as_str(cause), numbers),
         }
-        for reason in &judgement.reasons {
-            bump(&mut self.reasons, reason.as_str(), numbers);
+        for reason in &evaluation.reasons {
+            increment(&mut self.reasons, reason.as_str(), numbers);
         }
-        let lifted = judgement.exemption.is_some() && judgement.verdict != Verdict::Listed;
-        self.exempted += if lifted { numbers } else { 0 };
+        let is_exempt = evaluation.exemption.is_some() && evaluation.verdict != Verdict::Listed;
+        self.exempted += if is_exempt { numbers } else { 0 };
     }
 
     /// Records that all of these counts are from one hour of the day, 0 to 23.
@@ -96,8 +95,8 @@ impl Counts {
             (HourlyCounter::Unknown, self.unknown.values().sum()),
             (HourlyCounter::OptOuts, self.suppressions_added),
         ];
-        let counted = counters.into_iter().filter(|(_, count)| *count > 0);
-        self.hours = counted.map(|(counter, count)| (counter.key(hour), count)).collect();
+        let nonzero = counters.into_iter().filter(|(_, count)| *count > 0);
+        self.hours = nonzero.map(|(counter, count)| (counter.key(hour), count)).collect();
     }
 
     /// A counter's value for one hour of the day.
@@ -125,24 +124,25 @@ impl Counts {
         self.checks += checks;
         self.clear += clear;
         self.listed += listed;
-        unknown.iter().for_each(|(word, count)| bump(&mut self.unknown, word, *count));
-        reasons.iter().for_each(|(word, count)| bump(&mut self.reasons, word, *count));
+        unknown.iter().for_each(|(key, count)| increment(&mut self.unknown, key, *count));
+        reasons.iter().for_each(|(key, count)| increment(&mut self.reasons, key, *count));
         self.exempted += exempted;
         self.errors += errors;
         self.micros += micros;
         self.requests += requests;
         self.suppressions_added += suppressions_added;
         self.suppressions_removed += suppressions_removed;
-        gate.iter().for_each(|(word, count)| bump(&mut self.gate, word, *count));
-        hours.iter().for_each(|(key, count)| bump(&mut self.hours, key, *count));
+        gate.iter().for_each(|(key, count)| increment(&mut self.gate, key, *count));
+        hours.iter().for_each(|(key, count)| increment(&mut self.hours, key, *count));
     }
 
-    /// Raises each counter to what another one has, where that is more: of two states of the same sum, the later one.
-    pub fn raise(&mut self, other: &Counts) {
-        let raise = |own: &mut BTreeMap<String, u64>, other: &BTreeMap<String, u64>| {
-            for (word, count) in other {
-                let known = own.entry(word.clone()).or_default();
-                *known = (*known).max(*count);
+    /// Sets each counter to the maximum of its two values. Given two snapshots of the same counters, this yields the
+    /// later one.
+    pub fn merge_max(&mut self, other: &Counts) {
+        let merge_map = |target: &mut BTreeMap<String, u64>, other: &BTreeMap<String, u64>| {
+            for (key, count) in other {
+                let current = target.entry(key.clone()).or_default();
+                *current = (*current).max(*count);
             }
         };
         let Counts {
@@ -163,16 +163,16 @@ impl Counts {
         self.checks = self.checks.max(*checks);
         self.clear = self.clear.max(*clear);
         self.listed = self.listed.max(*listed);
-        raise(&mut self.unknown, unknown);
-        raise(&mut self.reasons, reasons);
+        merge_map(&mut self.unknown, unknown);
+        merge_map(&mut self.reasons, reasons);
         self.exempted = self.exempted.max(*exempted);
         self.errors = self.errors.max(*errors);
         self.micros = self.micros.max(*micros);
         self.requests = self.requests.max(*requests);
         self.suppressions_added = self.suppressions_added.max(*suppressions_added);
         self.suppressions_removed = self.suppressions_removed.max(*suppressions_removed);
-        raise(&mut self.gate, gate);
-        raise(&mut self.hours, hours);
+        merge_map(&mut self.gate, gate);
+        merge_map(&mut self.hours, hours);
     }
 
     /// Whether nothing was counted.
@@ -181,11 +181,11 @@ impl Counts {
     }
 }
 
-fn bump(counters: &mut BTreeMap<String, u64>, word: &str, by: u64) {
-    match counters.get_mut(word) {
-        Some(count) => *count += by,
+fn increment(counters: &mut BTreeMap<String, u64>, key: &str, amount: u64) {
+    match counters.get_mut(key) {
+        Some(count) => *count += amount,
         None => {
-            counters.insert(word.to_owned(), by);
+            counters.insert(key.to_owned(), amount);
         }
     }
 }
@@ -207,9 +207,9 @@ mod tests {
     }
 
     #[test]
-    fn what_was_counted_apart_adds_up() {
-        let one = Counts { checks: 2, clear: 1, reasons: BTreeMap::from([("a".into(), 1)]), ..Counts::default() };
-        let other = Counts {
+    fn add_sums_counters() {
+        let first = Counts { checks: 2, clear: 1, reasons: BTreeMap::from([("a".into(), 1)]), ..Counts::default() };
+        let second = Counts {
             checks: 3,
             micros: 7,
             reasons: BTreeMap::from([("a".into(), 1), ("b".into(), 2)]),
@@ -217,8 +217,8 @@ mod tests {
         };
         let mut sum = Counts::default();
         assert!(sum.is_empty());
-        sum.add(&one);
-        sum.add(&other);
+        sum.add(&first);
+        sum.add(&second);
         assert_eq!((sum.checks, sum.clear, sum.micros), (5, 1, 7));
         assert_eq!(sum.reasons, BTreeMap::from([("a".into(), 2), ("b".into(), 2)]));
     }

@@ -1,23 +1,24 @@
-//! What is erased of a person, and what is left: words go, and what ended when stays.
+//! The result of erasing a person's data. Names, notes and other free text are deleted, but the record of which entries
+//! ended, and when, remains.
 
 use serde::{Deserialize, Serialize};
 
-/// The feature level from which on shards can erase.
+/// The lowest cluster feature level that supports erasure.
 pub const LEVEL: u32 = 3;
 
-/// What became of all that a tenant has of a number.
+/// The effect of an erasure on a tenant's entries for one number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Erased {
-    /// Opt-outs that stand, and that had names, notes and other words.
+pub struct ErasureCounts {
+    /// Active opt-outs whose names, notes or other text were erased.
     pub opt_outs: u64,
-    /// Removed opt-outs that had words.
+    /// Removed opt-outs whose text was erased.
     pub removed_opt_outs: u64,
-    /// Ended exemptions that had proofs and words.
+    /// Revoked or expired exemptions whose proofs and text were erased.
     pub ended_exemptions: u64,
-    /// Opt-outs that stand, whether they had words or not.
+    /// Opt-outs that remain active, whether or not they had text.
     pub standing_opt_outs: u64,
-    /// Exemptions that stand. They keep their proofs.
+    /// Exemptions that remain active. They keep their proofs.
     pub standing_exemptions: u64,
-    /// Removed opt-outs and ended exemptions, of which the times are left.
+    /// Inactive opt-outs and exemptions, whose timestamps remain.
     pub past: u64,
 }

@@ -1,8 +1,8 @@
-//! Exemptions: why a tenant may call a number although a federal or state registry lists it.
+//! Exemptions, which let a tenant call a number that a federal or state registry lists.
 //!
-//! An established business relationship lasts 18 months after a purchase and 3 months after an
-//! inquiry (16 CFR 310.2(q)), some states allow less; written consent lasts until it is revoked.
-//! An exemption never lifts an internal request, a litigation list or a rule.
+//! An established business relationship (EBR) lasts 18 months after a purchase and 3 months after an inquiry (16 CFR
+//! 310.2(q)), or less in some states. Written consent lasts until it is revoked. An exemption never overrides an
+//! opt-out, a litigation list or a blocking rule.
 
 use jiff::Span;
 use jiff::civil::{Date, date};
@@ -17,42 +17,44 @@ use crate::scope_name;
 /// The reason recorded when another date from the same source replaces an exemption. It is stored and compared: never change it.
 pub const SUPERSEDED: &str = "a later one of the same source took its place";
 
-/// What an exemption rests on.
+/// The legal basis of an exemption.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Ground {
-    /// The person bought something.
+pub enum Basis {
+    /// An EBR from a purchase.
     Purchase,
-    /// The person asked about something.
+    /// An EBR from an inquiry.
     Inquiry,
-    /// The person agreed in writing.
+    /// Written consent.
     Consent,
-    /// The person agreed, but not in writing. It overrides no listing. Needs feature level 5.
+    /// Consent that is not in writing. It overrides no listing. Needs feature level 5.
     ExpressConsent,
 }
 
 /// One exemption of one tenant for one number.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Exemption {
-    /// Names it: the id of the request that made it.
+    /// The ID of the request that created the exemption.
     pub id: RequestId,
-    /// Whose it is.
+    /// The tenant that may call the number.
     pub tenant: TenantId,
-    /// What it rests on.
-    pub ground: Ground,
-    /// The day of the purchase, the inquiry or the consent.
+    /// The legal basis.
+    #[serde(rename = "ground")]
+    pub basis: Basis,
+    /// The date of the purchase, inquiry or consent.
     pub since: Date,
-    /// When it ends at the latest, milliseconds since 1970, where it was granted until then.
+    /// An explicit expiration time, in Unix milliseconds. An EBR can lapse earlier.
     pub expires_ms: Option<u64>,
-    /// When it was granted, milliseconds since 1970.
+    /// The time of the grant, in Unix milliseconds.
     pub granted_ms: u64,
-    /// What people said of it, the proof above all: a Protobuf message, `ExemptionDetails`. Nodes keep these bytes as they came.
+    /// The proof and other free text, as an encoded `ExemptionDetails` Protobuf message. Nodes store these bytes
+    /// unmodified.
     #[serde(with = "serde_bytes")]
     pub details: Vec<u8>,
 }
 
 /// How many months a business relationship lasts, for one registry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Months {
+pub struct RelationshipMonths {
     /// After a purchase.
     pub purchase: u8,
     /// After an inquiry.
@@ -68,9 +70,9 @@ struct CheckDetails {
     brand: String,
 }
 
-// === impl Ground ===
+// === impl Basis ===
 
-impl Ground {
+impl Basis {
     /// Whether a date cannot be real: the zero of a database or spreadsheet, or consent from before the TCPA of 1991.
     pub fn is_placeholder(self, since: Date) -> bool {
         let is_unix_epoch = (date(1969, 12, 31)..=date(1970, 1, 1)).contains(&since);
@@ -80,9 +82,9 @@ impl Ground {
     /// The level of consent that it gives.
     pub fn consent(self) -> Consent {
         match self {
-            Ground::Purchase | Ground::Inquiry => Consent::None,
-            Ground::Consent => Consent::Written,
-            Ground::ExpressConsent => Consent::Express,
+            Basis::Purchase | Basis::Inquiry => Consent::None,
+            Basis::Consent => Consent::Written,
+            Basis::ExpressConsent => Consent::Express,
         }
     }
 
@@ -91,38 +93,38 @@ impl Ground {
         self.consent() != Consent::None
     }
 
-    /// The word for it in requests and answers.
+    /// The name of the basis in the API.
     pub fn as_str(self) -> &'static str {
         match self {
-            Ground::Purchase => "purchase",
-            Ground::Inquiry => "inquiry",
-            Ground::Consent => "consent",
-            Ground::ExpressConsent => "express_consent",
+            Basis::Purchase => "purchase",
+            Basis::Inquiry => "inquiry",
+            Basis::Consent => "consent",
+            Basis::ExpressConsent => "express_consent",
         }
     }
 }
 
-impl std::str::FromStr for Ground {
-    type Err = UnknownGround;
+impl std::str::FromStr for Basis {
+    type Err = ParseBasisError;
 
-    fn from_str(text: &str) -> Result<Self, UnknownGround> {
-        [Ground::Purchase, Ground::Inquiry, Ground::Consent, Ground::ExpressConsent]
+    fn from_str(text: &str) -> Result<Self, ParseBasisError> {
+        [Basis::Purchase, Basis::Inquiry, Basis::Consent, Basis::ExpressConsent]
             .into_iter()
-            .find(|ground| ground.as_str() == text)
-            .ok_or(UnknownGround)
+            .find(|basis| basis.as_str() == text)
+            .ok_or(ParseBasisError)
     }
 }
 
-/// Text that names no ground.
+/// The string is not the name of an exemption basis.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error("the basis must be purchase, inquiry, consent (written) or express_consent")]
-pub struct UnknownGround;
+pub struct ParseBasisError;
 
-// === impl Months ===
+// === impl RelationshipMonths ===
 
-impl Default for Months {
+impl Default for RelationshipMonths {
     fn default() -> Self {
-        Months { purchase: 18, inquiry: 3 }
+        RelationshipMonths { purchase: 18, inquiry: 3 }
     }
 }
 
@@ -155,38 +157,40 @@ impl Exemption {
     }
 
     /// Whether it applies to a call. One that is limited to a brand applies only if the call names that brand.
-    pub fn is_for(&self, brand: Option<&str>) -> bool {
-        let own = self.brand();
-        own.is_empty() || scope_name::key(&own).is_some_and(|own| brand.and_then(scope_name::key) == Some(own))
+    pub fn applies_to_brand(&self, brand: Option<&str>) -> bool {
+        let own_brand = self.brand();
+        own_brand.is_empty()
+            || scope_name::key(&own_brand).is_some_and(|own_brand| brand.and_then(scope_name::key) == Some(own_brand))
     }
 
     fn decoded(&self) -> CheckDetails {
         CheckDetails::decode(self.details.as_slice()).unwrap_or_default()
     }
 
-    /// Whether it has ended by this clock.
+    /// Whether `now_ms` has reached the explicit expiration time.
     pub fn has_expired(&self, now_ms: u64) -> bool {
         self.expires_ms.is_some_and(|end| end <= now_ms)
     }
 
-    /// Whether it lifts the listing of a registry of this kind, which counts relationships in these months, today.
-    pub fn lifts(&self, kind: RegistryKind, months: Months, today: Date) -> bool {
+    /// Whether, on `today`, this exemption overrides a listing in a registry of type `kind` with the EBR periods
+    /// `months`.
+    pub fn overrides(&self, kind: RegistryKind, months: RelationshipMonths, today: Date) -> bool {
         if !matches!(kind, RegistryKind::Federal | RegistryKind::State) || self.since > today {
             return false;
         }
-        match self.ground {
-            Ground::Consent => !self.ground.is_placeholder(self.since),
-            Ground::ExpressConsent => false,
-            Ground::Purchase | Ground::Inquiry => self.end(months).is_some_and(|end| today < end),
+        match self.basis {
+            Basis::Consent => !self.basis.is_placeholder(self.since),
+            Basis::ExpressConsent => false,
+            Basis::Purchase | Basis::Inquiry => self.end(months).is_some_and(|end| today < end),
         }
     }
 
     /// The first day on which a business relationship no longer counts. Consent has none.
-    pub fn end(&self, months: Months) -> Option<Date> {
-        let months = match self.ground {
-            Ground::Consent | Ground::ExpressConsent => return None,
-            Ground::Purchase => months.purchase,
-            Ground::Inquiry => months.inquiry,
+    pub fn end(&self, months: RelationshipMonths) -> Option<Date> {
+        let months = match self.basis {
+            Basis::Consent | Basis::ExpressConsent => return None,
+            Basis::Purchase => months.purchase,
+            Basis::Inquiry => months.inquiry,
         };
         self.since.checked_add(Span::new().months(months)).ok()
     }
@@ -196,11 +200,11 @@ impl Exemption {
 mod tests {
     use super::*;
 
-    fn exemption(ground: Ground) -> Exemption {
+    fn exemption(basis: Basis) -> Exemption {
         Exemption {
             id: RequestId(1),
             tenant: TenantId(1),
-            ground,
+            basis,
             since: date(2025, 5, 31),
             expires_ms: None,
             granted_ms: 0,
@@ -210,38 +214,39 @@ mod tests {
 
     #[test]
     fn a_purchase_lasts_eighteen_months_and_an_inquiry_three() {
-        let federal = |e: &Exemption, today| e.lifts(RegistryKind::Federal, Months::default(), today);
-        let purchase = exemption(Ground::Purchase);
-        assert!(federal(&purchase, date(2026, 11, 29)));
-        assert!(!federal(&purchase, date(2026, 11, 30)));
-        let inquiry = exemption(Ground::Inquiry);
-        assert!(federal(&inquiry, date(2025, 8, 30)));
-        assert!(!federal(&inquiry, date(2025, 8, 31)));
-        assert!(federal(&exemption(Ground::Consent), date(2040, 1, 1)));
+        let overrides_federal =
+            |e: &Exemption, today| e.overrides(RegistryKind::Federal, RelationshipMonths::default(), today);
+        let purchase = exemption(Basis::Purchase);
+        assert!(overrides_federal(&purchase, date(2026, 11, 29)));
+        assert!(!overrides_federal(&purchase, date(2026, 11, 30)));
+        let inquiry = exemption(Basis::Inquiry);
+        assert!(overrides_federal(&inquiry, date(2025, 8, 30)));
+        assert!(!overrides_federal(&inquiry, date(2025, 8, 31)));
+        assert!(overrides_federal(&exemption(Basis::Consent), date(2040, 1, 1)));
     }
 
     #[test]
-    fn a_registry_can_count_in_other_months() {
-        let tennessee = Months { purchase: 12, inquiry: 12 };
-        let purchase = exemption(Ground::Purchase);
-        assert!(purchase.lifts(RegistryKind::State, tennessee, date(2026, 5, 30)));
-        assert!(!purchase.lifts(RegistryKind::State, tennessee, date(2026, 5, 31)));
+    fn registry_can_set_its_own_ebr_period() {
+        let tennessee = RelationshipMonths { purchase: 12, inquiry: 12 };
+        let purchase = exemption(Basis::Purchase);
+        assert!(purchase.overrides(RegistryKind::State, tennessee, date(2026, 5, 30)));
+        assert!(!purchase.overrides(RegistryKind::State, tennessee, date(2026, 5, 31)));
     }
 
     #[test]
-    fn only_federal_and_state_listings_can_be_lifted_and_not_before_their_day() {
-        let consent = exemption(Ground::Consent);
+    fn overrides_only_federal_and_state_from_start_date() {
+        let consent = exemption(Basis::Consent);
         for kind in RegistryKind::ALL {
-            let may = matches!(kind, RegistryKind::Federal | RegistryKind::State);
-            assert_eq!(consent.lifts(kind, Months::default(), date(2025, 6, 1)), may, "{kind}");
+            let expected = matches!(kind, RegistryKind::Federal | RegistryKind::State);
+            assert_eq!(consent.overrides(kind, RelationshipMonths::default(), date(2025, 6, 1)), expected, "{kind}");
         }
-        assert!(!consent.lifts(RegistryKind::Federal, Months::default(), date(2025, 5, 30)));
+        assert!(!consent.overrides(RegistryKind::Federal, RelationshipMonths::default(), date(2025, 5, 30)));
     }
 
     #[test]
-    fn an_end_that_has_come_has_come() {
-        let ends = Exemption { expires_ms: Some(1_000), ..exemption(Ground::Consent) };
-        assert!(!ends.has_expired(999));
-        assert!(ends.has_expired(1_000));
+    fn expires_exactly_at_expiration_time() {
+        let expiring = Exemption { expires_ms: Some(1_000), ..exemption(Basis::Consent) };
+        assert!(!expiring.has_expired(999));
+        assert!(expiring.has_expired(1_000));
     }
 }

@@ -1,76 +1,78 @@
-//! What can go wrong with a request, sorted by what its caller can do about it.
+//! Request errors, classified by what the client can do about them.
 //!
-//! Each service has its own error type. They share this trait, which the router's APIs turn into a gRPC or HTTP status.
+//! Each service has its own error type. All implement [`Failure`], which the router's APIs map to a gRPC or HTTP
+//! status.
 
 use std::time::Duration;
 
 use dnc_diagnostic::{Diagnose, Reason, reason};
 
-/// Longest call id, caller, correlation id, and name of whoever enters or removes an opt-out, in bytes.
+/// The maximum length of a call ID, caller name, correlation ID, or the name of the person who adds or removes an
+/// opt-out.
 pub const MAX_ID_BYTES: usize = 128;
 
-/// What a failure means to the caller.
+/// The category of a failure, from the client's point of view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
-    /// The request is wrong, and will be wrong again.
+pub enum FailureKind {
+    /// The request is invalid. A retry will fail too.
     Invalid,
-    /// Nobody says who asks, or who says so is not known.
+    /// The credentials are missing or not recognized.
     Unauthenticated,
-    /// Whoever asks may not do it.
+    /// The client lacks permission.
     Forbidden,
-    /// It names something that does not exist.
+    /// The request refers to a resource that does not exist.
     NotFound,
-    /// It cannot be done with the thing that it names.
+    /// The resource's type or state does not allow the operation.
     Precondition,
-    /// It wants to make what exists already, and is another one.
+    /// A different resource with the same name or ID already exists.
     Exists,
-    /// Somebody else was faster; the whole of it can be tried again.
+    /// A concurrent change conflicted. The client can retry the whole operation.
     Aborted,
-    /// Too much of it at once; later it can be tried again.
+    /// A rate or capacity limit was reached. The client can retry later.
     Exhausted,
-    /// It could not be done now, or it is not known whether it was; the same request can be tried again.
+    /// The request failed temporarily, or its outcome is unknown. The client can retry the same request.
     Unavailable,
-    /// A fault of the cluster.
+    /// An internal error in the cluster.
     Internal,
 }
 
-/// A failure whose message may be shown to the caller.
+/// An error whose message is safe to show to the client.
 pub trait Failure: std::error::Error + Diagnose {
-    /// What it means to the caller.
-    fn kind(&self) -> Kind;
+    /// The category, which determines the response status.
+    fn kind(&self) -> FailureKind;
 
-    /// When it is worth trying again, if that is known.
+    /// How long the client should wait before a retry, if known.
     fn retry_after(&self) -> Option<Duration> {
         None
     }
 
-    /// The part of the request that is wrong, if it is that.
-    fn invalid(&self) -> Option<&Invalid> {
+    /// The invalid request field, if this is a validation error.
+    fn invalid_field(&self) -> Option<&InvalidField> {
         None
     }
 }
 
-/// A time to wait in whole milliseconds: never less than it is, or whoever comes back then is refused again.
-pub fn millis(wait: Duration) -> u64 {
+/// Converts a retry delay to milliseconds. Rounds up, because a client that retries too early is rejected again.
+pub fn ceil_millis(wait: Duration) -> u64 {
     u64::try_from(wait.as_micros().div_ceil(1_000)).unwrap_or(u64::MAX)
 }
 
-/// A part of a request that is wrong.
+/// A request field that failed validation.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{field}: {detail}")]
-pub struct Invalid {
-    /// The field, as the request names it.
+pub struct InvalidField {
+    /// The field's name in the request.
     pub field: &'static str,
-    /// What is wrong. Never repeats what stands in the field.
+    /// Describes the problem. Never includes the field's value.
     pub detail: String,
     /// A more specific code than `invalid_field`.
     code: Option<&'static str>,
 }
 
-// === impl Invalid ===
+// === impl InvalidField ===
 
-impl Invalid {
-    /// What is wrong with a field.
+impl InvalidField {
+    /// Creates an error with the code `invalid_field`.
     pub fn new(field: &'static str, detail: impl Into<String>) -> Self {
         Self { field, detail: detail.into(), code: None }
     }
@@ -80,34 +82,34 @@ impl Invalid {
         Self { code: Some(code), ..self }
     }
 
-    /// Refuses a text that is too long.
-    pub fn limit(field: &'static str, text: &str, max: usize) -> Result<(), Self> {
+    /// Fails if `text` is longer than `max` bytes.
+    pub fn check_len(field: &'static str, text: &str, max: usize) -> Result<(), Self> {
         if text.len() > max {
             return Err(Self::new(field, format!("longer than {max} bytes")));
         }
         Ok(())
     }
 
-    /// Refuses an empty text, and one that is too long.
+    /// Fails if `text` is blank or longer than `max` bytes.
     pub fn require(field: &'static str, text: &str, max: usize) -> Result<(), Self> {
         if text.trim().is_empty() {
             return Err(Self::new(field, "must not be empty"));
         }
-        Self::limit(field, text, max)
+        Self::check_len(field, text, max)
     }
 }
 
-impl Failure for Invalid {
-    fn kind(&self) -> Kind {
-        Kind::Invalid
+impl Failure for InvalidField {
+    fn kind(&self) -> FailureKind {
+        FailureKind::Invalid
     }
 
-    fn invalid(&self) -> Option<&Invalid> {
+    fn invalid_field(&self) -> Option<&InvalidField> {
         Some(self)
     }
 }
 
-impl Diagnose for Invalid {
+impl Diagnose for InvalidField {
     fn reason(&self) -> Reason {
         let field = self.field;
         self.code.map_or_else(|| reason!("invalid_field", field), |code| Reason::new(code).with("field", &field))

@@ -1,7 +1,7 @@
-//! Feeds: what subscribers and webhooks are told, in the order in which it happened (`docs/adr/0031`).
+//! Feeds: each shard's ordered event logs, which subscribers and webhooks consume (`docs/adr/0031`).
 //!
-//! A feed counts its events from 1, so one number says how far somebody has read. Unlike the [`crate::journal`] it waits for nobody:
-//! old entries leave when new ones come.
+//! Events are numbered from 1, so a consumer's position is a single integer. Unlike the [`crate::journal`], a feed does
+//! not wait for consumers: new entries evict old ones.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,120 +10,120 @@ use crate::ids::{RegistryId, RequestId, ShardId, TenantId};
 use crate::number::PhoneNumber;
 use crate::suppression::{Origin, Scope};
 
-/// The feature level from which on there are feeds, webhooks and rollouts.
+/// The lowest cluster feature level that supports feeds, webhooks and rollouts.
 pub const LEVEL: u32 = 4;
-/// How long an entry stays, if there is room.
-pub const KEEP_MS: u64 = 7 * 86_400_000;
-/// The shard whose feed has the violations.
+/// How long an entry is retained, unless the feed fills up first.
+pub const RETENTION_MS: u64 = 7 * 86_400_000;
+/// The shard that stores the violations feed.
 pub const VIOLATIONS_SHARD: ShardId = ShardId(0);
 
-/// What a feed is of. Each has room of its own: no flood of violations pushes an opt-out out.
+/// The subject of a feed. Each topic has its own capacity, so a flood of violations cannot evict opt-out events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Topic {
     /// Opt-outs of the shard's numbers.
     OptOuts,
-    /// What the gate has stopped, or would have.
+    /// Calls that the gate denied, or would have denied without a gradual rollout.
     Violations,
     /// All changes of opt-outs and exemptions, for continuous backups. Kept from feature level 5.
     Changes,
 }
 
-/// What one command adds to a feed.
+/// The events that one command appends to a feed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FeedEntry {
-    /// When, milliseconds since 1970.
+    /// The time of the events, in Unix milliseconds.
     pub at_ms: u64,
-    /// In their order.
-    pub items: Vec<Item>,
+    /// The events, in order.
+    pub items: Vec<FeedItem>,
 }
 
-/// One event, or several that are alike.
+/// One event, or a group of events that differ only in number and ID.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Item {
-    /// The same has become of these opt-outs.
+pub enum FeedItem {
+    /// These opt-outs changed in the same way.
     OptOuts(OptOutChange, Vec<(PhoneNumber, RequestId)>),
-    /// A call came to the gate that must not be made.
+    /// The gate was queried about a call that must not be made.
     Violation(Violation),
-    /// A router had no room for so many violations of a tenant.
+    /// A router dropped this many of a tenant's violations for lack of capacity.
     Dropped(TenantId, u64),
     /// These opt-outs or exemptions have changed in the same way.
     Changes(ChangeGroup, Vec<(PhoneNumber, RequestId)>),
 }
 
-/// What has become of an opt-out. Nothing that was said of the person is in it, so there is nothing to erase.
+/// A change to an opt-out. It has no personal details, so it never needs to be erased.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OptOutChange {
-    /// Whose it is.
+    /// The tenant that owns the opt-out.
     pub tenant: TenantId,
-    /// In which live registry.
+    /// The opt-out's registry.
     pub registry: RegistryId,
-    /// For which calls.
+    /// The calls that the opt-out applies to.
     pub scope: Scope,
-    /// Who asked for it.
+    /// Who requested the opt-out.
     pub origin: Origin,
-    /// When it ends by itself, milliseconds since 1970.
+    /// The expiration time, in Unix milliseconds.
     pub expires_ms: Option<u64>,
-    /// What it is from now on.
+    /// The state after the change.
     pub state: OptOutState,
-    /// After its end: whether the tenant has another opt-out for the number. Known from feature level 5.
+    /// After a removal or expiration, whether the tenant has another opt-out for the number. Set from feature level 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub others_remain: Option<bool>,
 }
 
-/// Whether an opt-out stands.
+/// The state of an opt-out after a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OptOutState {
-    /// It does.
+    /// The opt-out is active.
     Added,
-    /// Somebody has removed it.
+    /// The opt-out was explicitly removed.
     Removed,
-    /// Its time is over.
+    /// The opt-out reached its expiration time.
     Expired,
     /// It was just added for a text reply that a person must review. From feature level 5.
     NeedsReview,
 }
 
-/// A call that came to the gate, and was not CLEAR.
+/// A call attempt at the gate (the allow/deny endpoint) whose verdict was not CLEAR.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Violation {
-    /// Names it.
+    /// The event's ID.
     pub id: RequestId,
-    /// Whose call.
+    /// The tenant that attempted the call.
     pub tenant: TenantId,
-    /// To which number.
+    /// The called number.
     pub number: PhoneNumber,
-    /// When, milliseconds since 1970.
+    /// The time of the attempt, in Unix milliseconds.
     pub at_ms: u64,
-    /// False if a rollout has let it pass.
+    /// Whether the gate denied the call. `false` if a gradual rollout allowed it.
     pub stopped: bool,
     /// `LISTED` or `UNKNOWN`.
     pub verdict: String,
-    /// The reasons of the one, or the cause of the other.
+    /// The reasons for `LISTED`, or the cause of `UNKNOWN`.
     pub reasons: Vec<String>,
-    /// The registries that list it, or are missing.
+    /// The registries that list the number, or whose lists are missing.
     pub registries: Vec<String>,
-    /// The caller's id of the call.
+    /// The client's ID for the call.
     pub call_id: String,
 }
 
-/// A part of a feed. All places in it count the events before them.
+/// A page of a feed. A position is the number of events that precede it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FeedPage {
-    /// Where what is kept begins.
+    /// The position before the oldest retained event.
     pub begin: u64,
-    /// Where it ends.
+    /// The position after the newest event.
     pub end: u64,
-    /// Entries, each with the place behind it. The first one may begin before the place that was asked for.
+    /// The entries, each with its end position. The first may start before the requested position.
     pub entries: Vec<(u64, FeedEntry)>,
-    /// The newest revision of the catalog that the shard was told of.
+    /// The newest catalog revision that the shard has been notified of.
     pub barrier: u64,
 }
 
 // === impl Topic ===
 
 impl Topic {
-    /// Bytes that such a feed holds at most in each of so many shards.
-    pub fn room(self, shards: u32) -> u64 {
+    /// The maximum size of this topic's feed per shard, in a cluster with `shards` shards.
+    pub fn capacity_bytes(self, shards: u32) -> u64 {
         match self {
             Topic::OptOuts | Topic::Changes => ((512 << 20) / u64::from(shards.max(1))).max(1 << 20),
             Topic::Violations => 64 << 20,
@@ -134,45 +134,44 @@ impl Topic {
 // === impl FeedEntry ===
 
 impl FeedEntry {
-    /// How many events it is.
-    pub fn events(&self) -> u64 {
-        let of = |item: &Item| match item {
-            Item::OptOuts(_, entries) | Item::Changes(_, entries) => entries.len() as u64,
-            Item::Violation(_) | Item::Dropped(..) => 1,
+    /// The number of events in this entry.
+    pub fn event_count(&self) -> u64 {
+        let count = |item: &FeedItem| match item {
+            FeedItem::OptOuts(_, entries) | FeedItem::Changes(_, entries) => entries.len() as u64,
+            FeedItem::Violation(_) | FeedItem::Dropped(..) => 1,
         };
-        self.items.iter().map(of).sum()
+        self.items.iter().map(count).sum()
     }
 
-    /// Adds what has become of an opt-out.
-    pub fn add(&mut self, change: OptOutChange, number: PhoneNumber, id: RequestId) {
+    /// Appends an opt-out event.
+    pub fn add_opt_out(&mut self, change: OptOutChange, number: PhoneNumber, id: RequestId) {
         match self.items.last_mut() {
-            Some(Item::OptOuts(last, entries)) if *last == change => entries.push((number, id)),
-            _ => self.items.push(Item::OptOuts(change, vec![(number, id)])),
+            Some(FeedItem::OptOuts(last, entries)) if *last == change => entries.push((number, id)),
+            _ => self.items.push(FeedItem::OptOuts(change, vec![(number, id)])),
         }
     }
 
     /// The opt-out events of one number, each as an entry of its own with its position. `end` is the position after this entry.
-    pub fn of_number(&self, end: u64, tenant: TenantId, number: PhoneNumber) -> Vec<(u64, FeedEntry)> {
-        let changes = self
-            .items
-            .iter()
-            .filter_map(|item| if let Item::OptOuts(change, all) = item { Some((change, all)) } else { None });
-        let events = changes.flat_map(|(change, all)| all.iter().map(move |one| (change, *one)));
-        let own = (end + 1 - self.events()..)
+    pub fn events_for_number(&self, end: u64, tenant: TenantId, number: PhoneNumber) -> Vec<(u64, FeedEntry)> {
+        let changes = self.items.iter().filter_map(|item| {
+            if let FeedItem::OptOuts(change, entries) = item { Some((change, entries)) } else { None }
+        });
+        let events = changes.flat_map(|(change, entries)| entries.iter().map(move |entry| (change, *entry)));
+        let matching = (end + 1 - self.event_count()..)
             .zip(events)
-            .filter(|(_, (change, one))| (change.tenant, one.0) == (tenant, number));
-        let alone = |change: &OptOutChange, one| FeedEntry {
+            .filter(|(_, (change, entry))| (change.tenant, entry.0) == (tenant, number));
+        let single_event = |change: &OptOutChange, entry| FeedEntry {
             at_ms: self.at_ms,
-            items: vec![Item::OptOuts(change.clone(), vec![one])],
+            items: vec![FeedItem::OptOuts(change.clone(), vec![entry])],
         };
-        own.map(|(position, (change, one))| (position, alone(change, one))).collect()
+        matching.map(|(position, (change, entry))| (position, single_event(change, entry))).collect()
     }
 
     /// Adds a changed opt-out or exemption.
     pub fn add_change(&mut self, group: ChangeGroup, number: PhoneNumber, id: RequestId) {
         match self.items.last_mut() {
-            Some(Item::Changes(last, entries)) if *last == group => entries.push((number, id)),
-            _ => self.items.push(Item::Changes(group, vec![(number, id)])),
+            Some(FeedItem::Changes(last, entries)) if *last == group => entries.push((number, id)),
+            _ => self.items.push(FeedItem::Changes(group, vec![(number, id)])),
         }
     }
 }

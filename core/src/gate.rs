@@ -1,4 +1,5 @@
-//! The gate: whether a call may pass. It may if its number is CLEAR; or if it would be, but for registries that are being rolled out.
+//! The gate, which allows or denies a call. A call is allowed if its number is CLEAR, or would be CLEAR without the
+//! registries that a gradual rollout does not yet enforce for that number.
 
 use std::fmt;
 use std::str::FromStr;
@@ -9,96 +10,104 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::ids::RegistryId;
 use crate::number::PhoneNumber;
 use crate::registry::RegistryKind;
-use crate::verdict::{CallScope, Findings, Judgement, Now, Verdict, judge};
+use crate::verdict::{CallScope, CheckTime, Evaluation, Findings, Verdict, evaluate};
 use crate::view::View;
 
-/// For how many of a hundred numbers the gate heeds a registry. One that is in no rollout is enforced.
+/// The percentage of numbers for which the gate enforces a registry. A registry without a rollout is always enforced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Stage(u8);
+pub struct RolloutStage(u8);
 
-/// Text that names no stage.
+/// The string is not a rollout stage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("must be shadow, 1, 10, 50, 100 or enforce")]
-pub struct UnknownStage;
+pub struct ParseStageError;
 
-/// What becomes of a call.
+/// The gate's decision on a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Passage {
-    /// It passes: its number is CLEAR.
+pub enum GateOutcome {
+    /// The call is allowed, because the number is CLEAR.
     Clear,
-    /// It passes although these registries list its number.
-    LetPass(Vec<RegistryId>),
-    /// It does not.
-    Stopped,
+    /// The call is allowed, because these registries list the number but are not yet enforced for it.
+    AllowedByRollout(Vec<RegistryId>),
+    /// The call is denied.
+    Denied,
 }
 
-/// Whether a registry of this kind can be rolled out. Who sues, and who asked not to be called, is never called to try something.
+/// Whether a registry of this type can be rolled out gradually. Litigators and people who opted out must never be
+/// called as part of a trial.
 pub fn can_roll_out(kind: RegistryKind) -> bool {
     !matches!(kind, RegistryKind::Litigation | RegistryKind::Internal | RegistryKind::LineType(_))
 }
 
-/// Decides by a judgement, and by the view that made it.
-pub fn passage(number: PhoneNumber, judgement: &Judgement, view: &View, asker: &CallScope, now: Now) -> Passage {
-    let rollout = match (judgement.verdict, view.tenant(asker.tenant)) {
-        (Verdict::Clear, _) => return Passage::Clear,
-        (Verdict::Listed, Some(tenant)) if judgement.missing.is_empty() => &tenant.rollout,
-        _ => return Passage::Stopped,
+/// Decides whether to allow a call. `view` must be the view that produced `evaluation`.
+pub fn decide_call(
+    number: PhoneNumber,
+    evaluation: &Evaluation,
+    view: &View,
+    scope: &CallScope,
+    now: CheckTime,
+) -> GateOutcome {
+    let rollout = match (evaluation.verdict, view.tenant(scope.tenant)) {
+        (Verdict::Clear, _) => return GateOutcome::Clear,
+        (Verdict::Listed, Some(tenant)) if evaluation.missing.is_empty() => &tenant.rollout,
+        _ => return GateOutcome::Denied,
     };
-    let not_heeded = |name: &str| {
-        let registry = view.registries.iter().find(|known| known.name == name && can_roll_out(known.kind))?;
-        rollout.get(&registry.id).filter(|stage| !stage.heeds(number)).map(|_| registry.id)
+    let unenforced_id = |name: &str| {
+        let registry = view.registries.iter().find(|registry| registry.name == name && can_roll_out(registry.kind))?;
+        rollout.get(&registry.id).filter(|stage| !stage.enforces(number)).map(|_| registry.id)
     };
-    let listings = judgement.evidence.iter().filter(|evidence| evidence.listed && !evidence.lifted);
-    let registries: Option<Vec<RegistryId>> = listings.map(|evidence| not_heeded(&evidence.registry)).collect();
-    // LISTED hides that a list is missing or too old.
-    let is_clear_otherwise = || judge(number, &Findings::default(), view, asker, now).verdict == Verdict::Clear;
+    let listings = evaluation.evidence.iter().filter(|evidence| evidence.listed && !evidence.overridden);
+    let registries: Option<Vec<RegistryId>> = listings.map(|evidence| unenforced_id(&evidence.registry)).collect();
+    // A LISTED verdict can mask a missing or expired list, so evaluate again without the listings.
+    let is_clear_otherwise = || evaluate(number, &Findings::default(), view, scope, now).verdict == Verdict::Clear;
     match registries {
-        Some(registries) if !registries.is_empty() && is_clear_otherwise() => Passage::LetPass(registries),
-        _ => Passage::Stopped,
+        Some(registries) if !registries.is_empty() && is_clear_otherwise() => GateOutcome::AllowedByRollout(registries),
+        _ => GateOutcome::Denied,
     }
 }
 
-// === impl Stage ===
+// === impl RolloutStage ===
 
-impl Stage {
-    /// The word for a registry that is in no rollout.
+impl RolloutStage {
+    /// The stage name of a registry that has no rollout.
     pub const ENFORCE: &str = "enforce";
 
-    /// Whether the registry stops calls to this number. The numbers of a stage are among those of every later one, in every release.
-    pub fn heeds(self, number: PhoneNumber) -> bool {
+    /// Whether the registry is enforced for this number. Each stage includes the numbers of all earlier stages, and the
+    /// selection must be the same in every release.
+    pub fn enforces(self, number: PhoneNumber) -> bool {
         xxh3_64(&number.to_u64().to_be_bytes()) % 100 < u64::from(self.0)
     }
 }
 
-impl FromStr for Stage {
-    type Err = UnknownStage;
+impl FromStr for RolloutStage {
+    type Err = ParseStageError;
 
-    fn from_str(word: &str) -> Result<Stage, UnknownStage> {
-        let word = word.strip_suffix('%').unwrap_or(word);
-        [0, 1, 10, 50, 100].map(Stage).into_iter().find(|stage| stage.to_string() == word).ok_or(UnknownStage)
+    fn from_str(name: &str) -> Result<RolloutStage, ParseStageError> {
+        let name = name.strip_suffix('%').unwrap_or(name);
+        [0, 1, 10, 50, 100].map(RolloutStage).into_iter().find(|stage| stage.to_string() == name).ok_or(ParseStageError)
     }
 }
 
-impl fmt::Display for Stage {
+impl fmt::Display for RolloutStage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.0 == 0 { f.write_str("shadow") } else { self.0.fmt(f) }
     }
 }
 
-// === impl Passage ===
+// === impl GateOutcome ===
 
-impl Passage {
-    /// The word for it in counters, metrics and answers.
+impl GateOutcome {
+    /// The decision's name in counters, metrics and responses.
     pub fn as_str(&self) -> &'static str {
         match self {
-            Passage::Clear => "clear",
-            Passage::LetPass(_) => "let_pass",
-            Passage::Stopped => "stopped",
+            GateOutcome::Clear => "clear",
+            GateOutcome::AllowedByRollout(_) => "let_pass",
+            GateOutcome::Denied => "stopped",
         }
     }
 
-    /// The counter of calls that were let pass although this registry lists them.
-    pub fn counter_of(registry: RegistryId) -> String {
+    /// The counter key for calls that a rollout allowed although `registry` lists the number.
+    pub fn rollout_counter_key(registry: RegistryId) -> String {
         format!("let_pass {registry}")
     }
 }
@@ -108,18 +117,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_stage_heeds_its_share_of_numbers_and_all_of_the_stage_before() {
+    fn stage_enforces_its_percentage_and_includes_earlier_stages() {
         let numbers = (0..10_000).map(|line| PhoneNumber::from_u64(12_015_550_000 + line).expect("a number"));
-        let mut before = Vec::new();
-        for (word, share) in [("shadow", 0), ("1", 100), ("10%", 1_000), ("50", 5_000), ("100", 10_000)] {
-            let stage: Stage = word.parse().expect("a stage");
-            let heeded: Vec<PhoneNumber> = numbers.clone().filter(|number| stage.heeds(*number)).collect();
+        let mut previous = Vec::new();
+        for (name, expected) in [("shadow", 0), ("1", 100), ("10%", 1_000), ("50", 5_000), ("100", 10_000)] {
+            let stage: RolloutStage = name.parse().expect("a stage");
+            let enforced: Vec<PhoneNumber> = numbers.clone().filter(|number| stage.enforces(*number)).collect();
             assert!(
-                heeded.len().abs_diff(share) <= share / 5 && before.iter().all(|number| stage.heeds(*number)),
-                "{word}"
+                enforced.len().abs_diff(expected) <= expected / 5
+                    && previous.iter().all(|number| stage.enforces(*number)),
+                "{name}"
             );
-            before = heeded;
+            previous = enforced;
         }
-        assert_eq!((before.len(), "7".parse::<Stage>()), (10_000, Err(UnknownStage)));
+        assert_eq!((previous.len(), "7".parse::<RolloutStage>()), (10_000, Err(ParseStageError)));
     }
 }

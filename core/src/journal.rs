@@ -1,7 +1,7 @@
-//! A shard's journal: records that are replicated, and wait for the archive of the audit log.
+//! A shard's journal: the replicated queue of audit records that are not archived yet.
 //!
-//! It holds the batches that routers have made of their checks, and what each command changed of opt-outs and exemptions. Whoever
-//! archives reads it from its beginning, and trims it.
+//! It contains routers' batches of check records, and each command's changes to opt-outs and exemptions. The archiver
+//! reads from the front and trims the entries that it has archived.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,57 +14,58 @@ use crate::suppression::{Origin, Removal, Scope};
 /// One entry of a journal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JournalEntry {
-    /// Records of a router. Nodes do not look into them.
+    /// A router's encoded audit records, which are opaque to nodes.
     Batch(#[serde(with = "serde_bytes")] Vec<u8>),
-    /// What one command has changed.
+    /// The changes made by one command.
     Changes {
-        /// Who gave it.
+        /// The command's author.
         by: Actor,
-        /// In their order.
-        changes: Vec<Changes>,
+        /// The changes, in order.
+        changes: Vec<EventGroup>,
     },
 }
 
-/// The same change of one or several entries.
+/// One event that applies to one or more opt-outs or exemptions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Changes {
-    /// Whose entries.
+pub struct EventGroup {
+    /// The tenant that owns the entries.
     pub tenant: TenantId,
-    /// What became of them.
-    pub event: Event,
-    /// Their numbers and ids.
+    /// The change to each entry.
+    pub event: JournalEvent,
+    /// The number and ID of each entry.
     pub entries: Vec<(PhoneNumber, Option<RequestId>)>,
 }
 
-/// What became of an opt-out or an exemption.
+/// A change to an opt-out or an exemption.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Event {
-    /// An opt-out stands.
+pub enum JournalEvent {
+    /// An opt-out was added.
     Suppressed {
-        /// In which live registry.
+        /// The opt-out's registry.
         registry: RegistryId,
-        /// For which calls.
+        /// The calls that the opt-out applies to.
         scope: Scope,
-        /// Who asked for it.
+        /// Who requested the opt-out.
         origin: Origin,
-        /// When it says that it was added, milliseconds since 1970: long ago, if it came from an export.
+        /// The opt-out's own creation time, in Unix milliseconds. It can be far in the past for one imported from an
+        /// export.
         added_ms: u64,
-        /// When the person asked, if that was earlier.
+        /// The time of the consumer's request, if it was earlier than `added_ms`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         requested_ms: Option<u64>,
-        /// When it ends, milliseconds since 1970.
+        /// The expiration time, in Unix milliseconds.
         expires_ms: Option<u64>,
-        /// Who entered it. What else was said of the person stays out of the audit log.
+        /// Who entered the opt-out. The consumer's personal details are kept out of the audit log.
         added_by: String,
-        /// The fields that 16 CFR 310.5 requires and the entry lacks. Known from feature level 5.
+        /// The fields that 16 CFR 310.5 requires and the entry lacks. Set from feature level 5.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         missing: Option<Vec<String>>,
     },
     /// An opt-out was removed.
     Released(Removal),
-    /// Somebody made sure that an opt-out still holds.
+    /// An opt-out was confirmed to be still valid.
     Verified,
-    /// An exemption stands. Its id is with its number, and of its details there are only these.
+    /// An exemption was granted. Its ID is in [`EventGroup::entries`], and only the details below are recorded.
     Granted {
         /// The exemption, without id and details.
         exemption: Exemption,
@@ -72,21 +73,21 @@ pub enum Event {
         granted_by: String,
         /// SHA-256 of its proof, hexadecimal; may be empty.
         proof_sha256: String,
-        /// The fields that 16 CFR 310.5 requires and the entry lacks. Known from feature level 5.
+        /// The fields that 16 CFR 310.5 requires and the entry lacks. Set from feature level 5.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         missing: Option<Vec<String>>,
     },
-    /// An exemption has ended.
+    /// An exemption is no longer active.
     Ended(Removal),
-    /// What was said of the person was erased.
+    /// The personal details were erased.
     Erased,
 }
 
-/// The beginning of a journal.
+/// The oldest entries of a journal.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JournalPage {
-    /// Entries, each with the place in the shard's log of the command that made it.
+    /// The entries, each with the Raft log position of the command that created it.
     pub entries: Vec<(Position, JournalEntry)>,
-    /// Whether there are more.
+    /// Whether more entries follow.
     pub more: bool,
 }

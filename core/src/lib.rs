@@ -1,10 +1,9 @@
-//! The words of the cluster and its pure logic: numbers, blocks, registries, the catalog, the read
-//! rule, verdicts, placement.
+//! The cluster's shared types and pure logic: phone numbers, blocks, registries, the catalog (cluster metadata), the
+//! read rule, verdicts and replica placement.
 //!
-//! This crate does no I/O, reads no clock and starts no task: whoever calls it brings time and
-//! bytes along. That is what lets tests and simulation drive it. Start at [`verdict::judge`] for
-//! what a check means, at [`read_rule::settle`] for when an answer counts, and at
-//! [`catalog::Catalog::apply`] for what the cluster decides together.
+//! This crate does no I/O, reads no clock and starts no task. Callers pass in the time and the data, so tests and the
+//! simulator can drive it. Start at [`verdict`] for how a check is evaluated, at [`read_rule`] for when replica
+//! responses are sufficient, and at [`catalog::Catalog::apply`] for how cluster metadata changes.
 
 pub mod access;
 pub mod area;
@@ -31,6 +30,7 @@ pub mod list_name;
 pub mod log_key;
 pub mod moving;
 pub mod number;
+pub mod number_input;
 pub mod past;
 pub mod place;
 pub mod placement;
@@ -47,7 +47,6 @@ pub mod share;
 pub mod shared_map;
 pub mod suppression;
 pub mod tenant;
-pub mod typed;
 pub mod verdict;
 pub mod view;
 pub mod webhook;

@@ -1,11 +1,11 @@
-//! Phone numbers: parsed once at the edge, valid ever after.
+//! Phone numbers, validated once at the system boundary.
 //!
-//! A number reaches the cluster by two doors. A *query* names a number that someone wants to call, so it must be a
-//! number that can exist: [`PhoneNumber::parse`] is strict and refuses what it would have to guess. A *list* names
-//! numbers that must not be called, so nothing on it may get lost: [`PhoneNumber::from_national`] keeps every ten-digit
-//! number it is given, dialable or not.
+//! Numbers come from two sources with different rules. A *query* names a number that someone wants to call, so the
+//! number must be dialable: [`PhoneNumber::parse`] is strict and rejects ambiguous input. A *list* names numbers that
+//! must not be called, so no entry may be lost: [`PhoneNumber::from_national`] accepts every 10-digit number, dialable
+//! or not.
 //!
-//! A phone number is personal data. No error here repeats its input, and `Debug`, which ends up in logs, hides the
+//! Phone numbers are personal data. Errors never include the input, and `Debug`, which ends up in logs, hides the
 //! digits.
 
 use std::fmt;
@@ -15,81 +15,81 @@ use serde::{Deserialize, Serialize};
 
 use crate::area::{Area, country_code_of};
 use crate::block::BlockId;
-use crate::typed;
+use crate::number_input;
 
-/// The longest text that [`PhoneNumber::parse`] looks at, in characters.
+/// The maximum input length for [`PhoneNumber::parse`], in characters.
 pub const MAX_QUERY_CHARS: usize = 32;
 
 /// E.164 allows at most this many digits, country code included.
 pub(crate) const MAX_DIGITS: u32 = 15;
-/// Shorter than this, an international number is not complete.
+/// The fewest digits in a complete international number.
 pub(crate) const MIN_DIGITS: u32 = 7;
-/// Ten digits of a North American number: everything below this, leading zeros counted.
+/// The exclusive upper bound of 10-digit North American national numbers.
 const NANP_NATIONAL_END: u64 = 10_000_000_000;
-/// The country digit of the North American Numbering Plan, in front of ten national digits.
+/// The lowest number of the North American Numbering Plan (NANP): country code 1 followed by 10 zeros.
 const NANP_START: u64 = 10_000_000_000;
 /// One past the last North American number.
 const NANP_END: u64 = 20_000_000_000;
 
-/// What three digits can be in the North American plan.
+/// Whether a 3-digit code is a valid NANP area code or exchange.
 #[derive(Clone, Copy)]
-struct Code {
+struct CodeValidity {
     /// 2 to 9, then 0 to 8, then any digit.
     is_area_code: bool,
-    /// 2 to 9 and two more digits, but for 11.
+    /// 2 to 9, then any two digits except 11.
     is_exchange: bool,
 }
 
-/// Each by its digits: looking it up costs less than the divisions that tell it.
-static CODES: [Code; 1_000] = {
-    let mut codes = [Code { is_area_code: false, is_exchange: false }; 1_000];
+/// Indexed by the 3-digit code. A lookup is cheaper than the divisions that it replaces.
+static CODE_VALIDITY: [CodeValidity; 1_000] = {
+    let mut codes = [CodeValidity { is_area_code: false, is_exchange: false }; 1_000];
     let mut digits = 200;
     while digits < codes.len() {
-        codes[digits] = Code { is_area_code: digits / 10 % 10 != 9, is_exchange: digits % 100 != 11 };
+        codes[digits] = CodeValidity { is_area_code: digits / 10 % 10 != 9, is_exchange: digits % 100 != 11 };
         digits += 1;
     }
     codes
 };
 
-/// A phone number in E.164: country code and national number, no prefix.
+/// A phone number in E.164: country code and national number, with no prefix.
 ///
-/// Numbers of the North American plan always have eleven digits here, the first of them 1; all others have 7 to 15 and
-/// never begin with 1. So a `u64` names exactly one number, and comparing numbers is comparing integers.
+/// North American numbers always have 11 digits and start with 1. All others have 7 to 15 digits and never start
+/// with 1. A `u64` therefore identifies exactly one number, and numbers compare as integers.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "u64", into = "u64")]
 pub struct PhoneNumber(u64);
 
-/// Why a text or an integer is not a phone number. The message never contains the input.
+/// An error converting a string or an integer to a phone number. The message never contains the input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum NumberError {
-    /// Nothing, or nothing but separators.
+    /// The input is empty or has only separators.
     #[error("no digits")]
     Empty,
     /// More than [`MAX_QUERY_CHARS`] characters.
     #[error("longer than {MAX_QUERY_CHARS} characters")]
     TooLong,
-    /// A character outside ASCII that stands for none within it, digits of other scripts among them.
+    /// A non-ASCII character with no ASCII equivalent, including digits of other scripts.
     #[error("contains a non-ASCII character")]
     NonAscii,
-    /// A letter: a word, or a number spelled as one.
+    /// A letter, as in a word or a vanity number.
     #[error("contains a letter")]
     Letter,
-    /// Digits behind the number, such as `x45`: it is asked about without them.
+    /// An extension such as `x45`. The client must send the number without it.
     #[error("contains an extension: remove it")]
     Extension,
-    /// `2.01556E+09`: the last digits are gone.
+    /// Scientific notation such as `2.01556E+09`, which has lost the last digits.
     #[error("a spreadsheet dropped the last digits of this number")]
-    Shortened,
-    /// `'2015550100` or `="2015550100"`, as spreadsheets write a number that is to stay text.
+    Truncated,
+    /// `'2015550100` or `="2015550100"`, which spreadsheets use to keep a number as text.
     #[error("starts with an apostrophe or equals sign: remove it")]
-    Wrapped,
-    /// `00` where a plus sign belongs.
+    SpreadsheetEscape,
+    /// The international prefix `00` instead of a plus sign.
     #[error("starts with 00: use a plus sign instead")]
     DoubleZero,
-    /// Two numbers, or more.
+    /// More than one phone number.
     #[error("more than one number")]
-    Several,
-    /// A character that neither is a digit nor separates digits.
+    MultipleNumbers,
+    /// A character that is neither a digit nor a separator.
     #[error("contains a character that is not allowed in a phone number")]
     Character,
     /// A plus sign after the first digit, or a second one.
@@ -101,13 +101,13 @@ pub enum NumberError {
     /// More digits than a number can have.
     #[error("too many digits")]
     TooManyDigits,
-    /// More than ten digits, not beginning with 1, and no plus sign: the country would be a guess.
+    /// More than 10 digits with no leading 1 and no plus sign, so the country is ambiguous.
     #[error("a number with more than 10 digits must start with a plus sign and country code")]
     CountryMissing,
-    /// No country code begins with 0.
+    /// An invalid country code, such as one that starts with 0.
     #[error("a country code cannot start with 0")]
     CountryCode,
-    /// A trunk prefix after a country code, as in `+44 (0)20`: it is not part of the number that is dialled.
+    /// A trunk prefix after the country code, as in `+44 (0)20`. It is not part of the dialed number.
     #[error("remove the trunk prefix (0) after the country code")]
     TrunkPrefix,
     /// A North American area code is 2 to 9, then 0 to 8, then any digit.
@@ -116,68 +116,75 @@ pub enum NumberError {
     /// A North American exchange is 2 to 9 and two more digits, and never ends in 11.
     #[error("not a North American exchange")]
     Exchange,
-    /// An integer that is no E.164 number.
+    /// An integer that is not an E.164 number.
     #[error("not an E.164 number")]
     OutOfRange,
 }
 
-/// `+` and the digits of a number, without memory of its own. Not to be debugged, as its number hides from that.
+/// A number formatted as `+` and digits, without allocating. It deliberately lacks `Debug`, to keep the digits out of
+/// logs.
 #[derive(Clone, Copy)]
 pub struct NumberText {
     text: [u8; 1 + MAX_DIGITS as usize],
-    begin: usize,
+    start: usize,
 }
 
 // === impl PhoneNumber ===
 
 impl PhoneNumber {
-    /// Reads the number that a caller asks about.
+    /// Parses a number in a client's query.
     ///
-    /// Ten digits, or eleven beginning with 1, are North American and must follow its plan. Other countries need a
-    /// leading `+` and 7 to 15 digits. Spaces, dots, hyphens, slashes and parentheses may stand between the digits, and
-    /// `tel:` in front; characters that nobody sees do not count. What can be read in two ways (a trunk prefix in
-    /// parentheses, a country code without its plus) is refused: a check of the wrong number would come back clear.
+    /// 10 digits, or 11 starting with 1, are North American and must be valid in the NANP. Other countries need a
+    /// leading `+` and 7 to 15 digits. Spaces, dots, hyphens, slashes, parentheses, invisible characters and a `tel:`
+    /// prefix are ignored. Ambiguous input (a trunk prefix in parentheses, a country code without its plus) is
+    /// rejected, because checking the wrong number could return CLEAR.
     #[inline]
     pub fn parse(text: &str) -> Result<Self, NumberError> {
         Self::parse_nanp_e164(text.as_bytes()).map_or_else(|| Self::parse_any(text), Ok)
     }
 
-    /// What [`Self::parse`] reads from `+1` and ten digits, which is what programs send; none for any other text.
+    /// The fast path of [`Self::parse`] for `+1` and 10 digits, the form that programs send. Returns `None` for any
+    /// other input.
     #[inline]
     pub fn parse_nanp_e164(bytes: &[u8]) -> Option<Self> {
         let digits: &[u8; 10] = bytes.strip_prefix(b"+1")?.try_into().ok()?;
-        let next = |value: u64, byte: &u8| Some(value * 10 + u64::from(char::from(*byte).to_digit(10)?));
-        Self::strict_nanp(digits.iter().try_fold(0, next)?).ok()
+        let push_digit = |value: u64, byte: &u8| Some(value * 10 + u64::from(char::from(*byte).to_digit(10)?));
+        Self::strict_nanp(digits.iter().try_fold(0, push_digit)?).ok()
     }
 
     fn parse_any(text: &str) -> Result<Self, NumberError> {
         if text.len() > MAX_QUERY_CHARS && text.chars().nth(MAX_QUERY_CHARS).is_some() {
             return Err(NumberError::TooLong);
         }
-        let read = if text.is_ascii() { Self::parse_ascii(text.as_bytes()) } else { Err(NumberError::NonAscii) };
-        read.or_else(|why| Self::parse_unusual(text, why))
+        let parsed = if text.is_ascii() { Self::parse_ascii(text.as_bytes()) } else { Err(NumberError::NonAscii) };
+        parsed.or_else(|error| Self::parse_fallback(text, error))
     }
 
-    /// A text that could not be read as it stands, for this reason.
+    /// Handles input that failed with `error`: retries non-ASCII text after normalizing it, and otherwise finds a more
+    /// specific error.
     #[cold]
-    fn parse_unusual(text: &str, why: NumberError) -> Result<Self, NumberError> {
-        let plain = typed::plain(text).ok_or(why)?;
-        let why = match why {
-            NumberError::NonAscii => match Self::parse_ascii(plain.as_bytes()) {
+    fn parse_fallback(text: &str, error: NumberError) -> Result<Self, NumberError> {
+        let normalized = number_input::normalize_to_ascii(text).ok_or(error)?;
+        let error = match error {
+            NumberError::NonAscii => match Self::parse_ascii(normalized.as_bytes()) {
                 Ok(number) => return Ok(number),
-                Err(why) => why,
+                Err(error) => error,
             },
-            _ => why,
+            _ => error,
         };
-        let digits = plain.bytes().filter(u8::is_ascii_digit).count();
-        let is_apart = plain.trim().bytes().skip(1).any(|byte| !byte.is_ascii_digit());
-        Err(match why {
-            _ if typed::is_shortened(&plain) => NumberError::Shortened,
-            _ if typed::without_extension(&plain).is_some() => NumberError::Extension,
-            NumberError::Character if plain.trim_start().starts_with(['\'', '=']) => NumberError::Wrapped,
-            NumberError::Character | NumberError::TooManyDigits if digits >= 20 && is_apart => NumberError::Several,
-            NumberError::CountryMissing if plain.trim_start().starts_with("00") => NumberError::DoubleZero,
-            _ => why,
+        let digits = normalized.bytes().filter(u8::is_ascii_digit).count();
+        let has_separator = normalized.trim().bytes().skip(1).any(|byte| !byte.is_ascii_digit());
+        Err(match error {
+            _ if number_input::is_scientific_notation(&normalized) => NumberError::Truncated,
+            _ if number_input::without_extension(&normalized).is_some() => NumberError::Extension,
+            NumberError::Character if normalized.trim_start().starts_with(['\'', '=']) => {
+                NumberError::SpreadsheetEscape
+            }
+            NumberError::Character | NumberError::TooManyDigits if digits >= 20 && has_separator => {
+                NumberError::MultipleNumbers
+            }
+            NumberError::CountryMissing if normalized.trim_start().starts_with("00") => NumberError::DoubleZero,
+            _ => error,
         })
     }
 
@@ -187,8 +194,8 @@ impl PhoneNumber {
             Some(scheme) if scheme.eq_ignore_ascii_case(b"tel:") => &bytes[4..],
             _ => bytes,
         };
-        let Digits { value, count, plus } = Digits::read(bytes)?;
-        match (plus, count) {
+        let Digits { value, count, has_plus } = Digits::parse(bytes)?;
+        match (has_plus, count) {
             (_, 0) => Err(NumberError::Empty),
             (true, _) => Self::from_international(value, count, true),
             (false, 10) => Self::strict_nanp(value),
@@ -198,21 +205,21 @@ impl PhoneNumber {
         }
     }
 
-    /// The number that a caller asks about, given by its E.164 digits as an integer: 12015550100 is what [`Self::parse`]
-    /// reads from `+12015550100`, and what that refuses is refused here.
+    /// Validates a queried number given as an integer of E.164 digits, such as 12015550100. It is as strict as
+    /// [`Self::parse`].
     #[inline]
-    pub fn asked(digits: u64) -> Result<Self, NumberError> {
+    pub fn from_u64_strict(digits: u64) -> Result<Self, NumberError> {
         if (NANP_START..NANP_END).contains(&digits) {
             return Self::strict_nanp(digits - NANP_START);
         }
         Self::from_international(digits, digit_count(digits), true)
     }
 
-    /// A number from a list: the digits after the country code.
+    /// Builds a number from a list entry. `digits` is the part after the country code.
     ///
-    /// For country 1 the caller has counted ten digits, leading zeros included; every value below 10^10 is kept,
-    /// whether such a number can be dialled or not. For other countries the digits are appended to the code, so a
-    /// national number that begins with 0 cannot be given this way.
+    /// For country code 1, the caller must have counted 10 digits, including leading zeros. Every value below 10^10 is
+    /// accepted, dialable or not. For other countries the digits are appended to the code, so a national number that
+    /// starts with 0 cannot be represented.
     #[inline]
     pub fn from_national(digits: u64, country_code: u16) -> Result<Self, NumberError> {
         if country_code == 1 {
@@ -232,7 +239,7 @@ impl PhoneNumber {
         Self::from_international(value, digit_count(value), false)
     }
 
-    /// The number with these E.164 digits, as [`Self::to_u64`] gives them.
+    /// The inverse of [`Self::to_u64`]. The number does not have to be dialable.
     #[inline]
     pub fn from_u64(value: u64) -> Result<Self, NumberError> {
         if (NANP_START..NANP_END).contains(&value) {
@@ -250,30 +257,31 @@ impl PhoneNumber {
         self.0
     }
 
-    /// The number as it is displayed, for those who write many.
+    /// Formats the number like `Display`, but faster, for bulk output.
     #[inline]
     pub fn text(self) -> NumberText {
         let [high, low] = [self.0 / 100_000_000, self.0 % 100_000_000].map(|half| u128::from(eight_digits(half)));
         let digits = high | low << 64;
-        // The sign takes the place of the last leading zero. There is one: a number has fifteen digits at most.
-        let begin = digits.trailing_zeros() as usize / 8 - 1;
-        let sign = u128::from(b'0' ^ b'+') << (8 * begin);
-        NumberText { text: (digits ^ u128::from_le_bytes([b'0'; 16]) ^ sign).to_le_bytes(), begin }
+        // The plus sign replaces the last leading zero. There always is one, since a number has at most 15 of the 16
+        // digits.
+        let start = digits.trailing_zeros() as usize / 8 - 1;
+        let sign = u128::from(b'0' ^ b'+') << (8 * start);
+        NumberText { text: (digits ^ u128::from_le_bytes([b'0'; 16]) ^ sign).to_le_bytes(), start }
     }
 
-    /// The block that holds this number: all of its digits but the last four.
+    /// Returns the block that contains this number: all of its digits except the last 4.
     #[inline]
     pub const fn block(self) -> BlockId {
         BlockId(self.0 / 10_000)
     }
 
-    /// The last four digits, 0 to 9,999: the number's place within its block.
+    /// Returns the last 4 digits (0 to 9,999), which are the number's offset within its block.
     #[inline]
     pub const fn line(self) -> u16 {
         (self.0 % 10_000) as u16
     }
 
-    /// What coverage counts this number under: its area code, or its country outside North America.
+    /// Returns the unit of list coverage for this number: its area code, or its country code outside North America.
     #[inline]
     pub fn area(self) -> Area {
         if self.is_nanp() {
@@ -293,7 +301,8 @@ impl PhoneNumber {
         self.0 >= NANP_START && self.0 < NANP_END
     }
 
-    /// `value` has `count` digits, leading zeros counted, and begins with a country code.
+    /// Builds a number from `count` digits, including leading zeros, that start with a country code. `strict` also
+    /// rejects invalid NANP numbers and trunk prefixes.
     #[inline]
     pub fn from_international(value: u64, count: u32, strict: bool) -> Result<Self, NumberError> {
         if count > MAX_DIGITS {
@@ -313,12 +322,12 @@ impl PhoneNumber {
         }
     }
 
-    /// Ten digits that must be a number that can be dialled.
+    /// Accepts a 10-digit national number only if its area code and exchange are valid.
     fn strict_nanp(national: u64) -> Result<Self, NumberError> {
-        // Six digits: dividing them is cheaper in 32 bits.
+        // 6 digits fit in 32 bits, where division is cheaper.
         let leading = (national / 10_000) as u32;
         let (area_code, exchange) = (leading / 1_000, leading % 1_000);
-        match (CODES[area_code as usize].is_area_code, CODES[exchange as usize].is_exchange) {
+        match (CODE_VALIDITY[area_code as usize].is_area_code, CODE_VALIDITY[exchange as usize].is_exchange) {
             (true, true) => Ok(Self(NANP_START + national)),
             (true, false) => Err(NumberError::Exchange),
             (false, _) => Err(NumberError::AreaCode),
@@ -341,14 +350,15 @@ impl NumberText {
         std::str::from_utf8(self.as_bytes()).unwrap_or_default()
     }
 
-    /// The same, without a look at whether it is UTF-8.
+    /// Like [`Self::as_str`], but skips UTF-8 validation.
     #[inline]
     pub fn as_bytes(&self) -> &[u8] {
-        &self.text[self.begin..]
+        &self.text[self.start..]
     }
 }
 
-/// The digits of a value below 10^8, the first in the lowest byte. Each step halves all groups of digits by one multiplication.
+/// Splits a value below 10^8 into one decimal digit per byte, with the first digit in the lowest byte. Each step halves
+/// all digit groups with one multiplication.
 #[inline]
 fn eight_digits(value: u64) -> u64 {
     let fours = (value / 10_000) | ((value % 10_000) << 32);
@@ -387,12 +397,12 @@ impl From<PhoneNumber> for u64 {
     }
 }
 
-/// Countries whose national numbers begin with 0 behind the country code too: Italy with San Marino and the Vatican, and
-/// the African plans that kept their zeros when they grew.
-const ZERO_BELONGS: [u64; 7] = [39, 225, 229, 241, 242, 378, 379];
+/// Countries whose numbers keep a leading 0 after the country code: Italy, San Marino, the Vatican, and the African
+/// numbering plans that kept the 0 when they were lengthened.
+const LEADING_ZERO_COUNTRIES: [u64; 7] = [39, 225, 229, 241, 242, 378, 379];
 
-/// Whether a 0 follows the country code that is a trunk prefix someone left in: everywhere but in a few countries it is
-/// not dialled from abroad, and a list holds the number without it.
+/// Returns whether the country code is followed by a leftover trunk prefix 0. In all but a few countries it is not
+/// dialed from abroad, and lists store the number without it.
 #[inline]
 pub fn has_trunk_prefix(value: u64) -> bool {
     let mut leading = value;
@@ -400,7 +410,7 @@ pub fn has_trunk_prefix(value: u64) -> bool {
         leading /= 10;
     }
     if leading / 1_000 == 1 {
-        // Area codes of the North American plan follow rules of their own.
+        // NANP area codes are validated separately.
         return false;
     }
     let code = u64::from(country_code_of((leading / 10) as u16));
@@ -409,27 +419,27 @@ pub fn has_trunk_prefix(value: u64) -> bool {
         10..100 => leading / 10,
         _ => leading,
     };
-    code_and_next == code * 10 && !ZERO_BELONGS.contains(&code)
+    code_and_next == code * 10 && !LEADING_ZERO_COUNTRIES.contains(&code)
 }
 
-/// Digits of `value` in decimal; one for zero.
+/// Returns the number of decimal digits in `value`. Zero has 1.
 fn digit_count(value: u64) -> u32 {
     value.checked_ilog10().map_or(1, |log| log + 1)
 }
 
 // === impl Digits ===
 
-/// What a query holds besides separators.
+/// The digits and the plus sign of an input, without separators.
 struct Digits {
     value: u64,
     count: u32,
-    plus: bool,
+    has_plus: bool,
 }
 
 impl Digits {
-    fn read(bytes: &[u8]) -> Result<Self, NumberError> {
-        let mut digits = Self { value: 0, count: 0, plus: false };
-        for (at, &byte) in bytes.iter().enumerate() {
+    fn parse(bytes: &[u8]) -> Result<Self, NumberError> {
+        let mut digits = Self { value: 0, count: 0, has_plus: false };
+        for (index, &byte) in bytes.iter().enumerate() {
             match byte {
                 b'0'..=b'9' => {
                     if digits.count == MAX_DIGITS {
@@ -438,12 +448,12 @@ impl Digits {
                     digits.value = digits.value * 10 + u64::from(byte - b'0');
                     digits.count += 1;
                 }
-                b'+' if digits.plus || digits.count > 0 => return Err(NumberError::MisplacedPlus),
-                b'+' => digits.plus = true,
-                b'(' if digits.plus && digits.count > 0 && bytes[at..].starts_with(b"(0)") => {
+                b'+' if digits.has_plus || digits.count > 0 => return Err(NumberError::MisplacedPlus),
+                b'+' => digits.has_plus = true,
+                b'(' if digits.has_plus && digits.count > 0 && bytes[index..].starts_with(b"(0)") => {
                     return Err(NumberError::TrunkPrefix);
                 }
-                b'.' if typed::is_decimal_point(bytes, at) => break,
+                b'.' if number_input::is_decimal_point(bytes, index) => break,
                 b' ' | b'-' | b'.' | b'/' | b'(' | b')' => {}
                 b'a'..=b'z' | b'A'..=b'Z' => return Err(NumberError::Letter),
                 _ => return Err(NumberError::Character),

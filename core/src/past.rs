@@ -1,4 +1,5 @@
-//! What a shard still knows about the past of some numbers, and what of it was in force at a time.
+//! A shard's retained history of phone numbers, used to reconstruct which listings, opt-outs and exemptions were in
+//! effect at a past time.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,16 +7,16 @@ use crate::exemption::Exemption;
 use crate::ids::{RegistryId, TenantId, VersionId};
 use crate::number::PhoneNumber;
 use crate::suppression::{Removal, Suppression};
-use crate::verdict::{Findings, LiveFinding};
+use crate::verdict::{Findings, OptOutFinding};
 
 const HOUR_MS: u64 = 3_600_000;
 
-/// A query for the past of numbers of one shard.
+/// A query for the history of numbers in one shard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PastQuery {
-    /// Whose opt-outs and exemptions.
+    /// The tenant whose opt-outs and exemptions to return.
     pub tenant: TenantId,
-    /// The numbers.
+    /// The numbers to look up.
     pub numbers: Vec<PhoneNumber>,
     /// The list versions to look them up in.
     pub versions: Vec<(RegistryId, VersionId)>,
@@ -24,45 +25,50 @@ pub struct PastQuery {
 /// The response to a [`PastQuery`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PastPage {
-    /// One for each of the first numbers of the query; at least one.
-    pub numbers: Vec<NumberPast>,
-    /// The versions of the query that the shard no longer has.
+    /// The histories of a non-empty prefix of the queried numbers, in order.
+    pub numbers: Vec<NumberHistory>,
+    /// The queried versions that the shard no longer has.
     pub deleted: Vec<VersionId>,
     /// The newest catalog revision that the shard knows to be in force.
     pub revision: u64,
 }
 
-/// The past of one number. Details are omitted, except for an exemption's source and brand.
+/// The history of one number. Details are omitted, except for an exemption's source and brand.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NumberPast {
-    /// The versions of the query that list it.
+pub struct NumberHistory {
+    /// The queried versions that list the number.
     pub listed: Vec<VersionId>,
-    /// Its opt-outs, including removed ones.
+    /// The number's opt-outs, including removed ones.
     pub opt_outs: Vec<(RegistryId, Suppression, Option<Removal>)>,
-    /// Its exemptions, including ended ones.
+    /// The number's exemptions, including revoked ones.
     pub exemptions: Vec<(Exemption, Option<Removal>)>,
 }
 
-/// The time from which a call comes after an opt-out request. Midnight UTC stands for a date without a time; the request was made
-/// during a call on that date, perhaps, so it counts from the end of that date in Hawaii.
-pub fn request_counts_from(requested_ms: u64) -> u64 {
+/// Returns the time from which a call counts as made after an opt-out request. Midnight UTC means that only the date is
+/// known. The request may have been made during a call on that date, so it takes effect at the end of that date in
+/// Hawaii.
+pub fn request_effective_ms(requested_ms: u64) -> u64 {
     if requested_ms.is_multiple_of(24 * HOUR_MS) { requested_ms + 34 * HOUR_MS } else { requested_ms }
 }
 
-impl NumberPast {
-    /// What a check at this time would have found, with these versions active.
+impl NumberHistory {
+    /// Returns what a check at `at_ms` would have found with the `active` list versions.
     pub fn findings(&self, at_ms: u64, active: impl Iterator<Item = (RegistryId, VersionId)>) -> Findings {
-        let exemptions = self.exemptions.iter().filter(|(it, removal)| it.granted_ms <= at_ms && lasts(removal, at_ms));
+        let exemptions = self
+            .exemptions
+            .iter()
+            .filter(|(exemption, removal)| exemption.granted_ms <= at_ms && is_not_removed_at(removal, at_ms));
         Findings {
-            bulk: active.filter(|(_, version)| self.listed.contains(version)).map(|(registry, _)| registry).collect(),
-            live: self.opt_outs_at(at_ms, |opt_out| opt_out.added_ms <= at_ms),
+            lists: active.filter(|(_, version)| self.listed.contains(version)).map(|(registry, _)| registry).collect(),
+            opt_outs: self.opt_outs_at(at_ms, |opt_out| opt_out.added_ms <= at_ms),
             exemptions: exemptions.map(|(exemption, _)| exemption.clone()).collect(),
         }
     }
 
-    /// The opt-outs that had been requested at this time, and were entered later.
-    pub fn pending(&self, at_ms: u64) -> Vec<LiveFinding> {
-        let was_requested = |it: &Suppression| it.requested_ms.is_some_and(|ms| request_counts_from(ms) <= at_ms);
+    /// Returns the opt-outs that had been requested by `at_ms` but were entered later.
+    pub fn pending(&self, at_ms: u64) -> Vec<OptOutFinding> {
+        let was_requested =
+            |opt_out: &Suppression| opt_out.requested_ms.is_some_and(|ms| request_effective_ms(ms) <= at_ms);
         self.opt_outs_at(at_ms, |opt_out| at_ms < opt_out.added_ms && was_requested(opt_out))
     }
 
@@ -70,18 +76,22 @@ impl NumberPast {
     pub fn latest_ms(&self) -> u64 {
         let opt_outs = self.opt_outs.iter().map(|(_, opt_out, removal)| (opt_out.added_ms, removal));
         let exemptions = self.exemptions.iter().map(|(exemption, removal)| (exemption.granted_ms, removal));
-        let last = |(start_ms, end): (u64, &Option<Removal>)| start_ms.max(end.as_ref().map_or(0, |it| it.removed_ms));
+        let last = |(start_ms, end): (u64, &Option<Removal>)| {
+            start_ms.max(end.as_ref().map_or(0, |removal| removal.removed_ms))
+        };
         opt_outs.chain(exemptions).map(last).max().unwrap_or(0)
     }
 
-    fn opt_outs_at(&self, at_ms: u64, has_started: impl Fn(&Suppression) -> bool) -> Vec<LiveFinding> {
-        let all = self.opt_outs.iter().filter(|(_, it, removal)| {
-            has_started(it) && lasts(removal, at_ms) && it.expires_ms.is_none_or(|end| at_ms < end)
+    fn opt_outs_at(&self, at_ms: u64, has_started: impl Fn(&Suppression) -> bool) -> Vec<OptOutFinding> {
+        let active = self.opt_outs.iter().filter(|(_, opt_out, removal)| {
+            has_started(opt_out)
+                && is_not_removed_at(removal, at_ms)
+                && opt_out.expires_ms.is_none_or(|end| at_ms < end)
         });
-        all.map(|(registry, opt_out, _)| LiveFinding::of(*registry, opt_out)).collect()
+        active.map(|(registry, opt_out, _)| OptOutFinding::new(*registry, opt_out)).collect()
     }
 }
 
-fn lasts(removal: &Option<Removal>, at_ms: u64) -> bool {
+fn is_not_removed_at(removal: &Option<Removal>, at_ms: u64) -> bool {
     removal.as_ref().is_none_or(|removal| at_ms < removal.removed_ms)
 }

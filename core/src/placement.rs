@@ -1,7 +1,7 @@
-//! Where shards go: planned on a consistent-hash ring, before they are placed; never on a check's path.
+//! Plans the initial placement of shard replicas with a consistent-hash ring. This is never on the request path.
 //!
-//! `hashring` has no virtual nodes and neither knows zones nor loads, so this module puts many
-//! points per node on it, walks it, and takes the first nodes that keep zones apart and loads even.
+//! `hashring` has no virtual nodes and is unaware of zones and load. This module adds many points per node, walks the
+//! ring, and picks the first nodes that keep replicas in different zones and the load even.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, Hasher};
@@ -12,39 +12,39 @@ use xxhash_rust::xxh3::Xxh3;
 use crate::catalog::ShardMap;
 use crate::ids::NodeId;
 
-/// Points of each node on the ring: enough to spread neighbours, few enough to plan in milliseconds.
-const POINTS: u32 = 64;
+/// Enough virtual nodes to vary each node's neighbors, and few enough to plan in milliseconds.
+const POINTS_PER_NODE: u32 = 64;
 
 /// A node that can take replicas.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Candidate {
-    /// Its id.
+    /// The node's ID.
     pub node: NodeId,
-    /// Its failure zone.
+    /// The node's failure zone.
     pub zone: String,
 }
 
-/// Why shards cannot be placed.
+/// The cluster has fewer nodes than the replication factor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{replication} replicas per shard require as many nodes, but the cluster has {nodes}")]
-pub struct TooFewNodes {
-    /// Replicas wanted.
+pub struct TooFewNodesError {
+    /// The number of replicas per shard.
     pub replication: u32,
-    /// Nodes there are.
+    /// The number of available nodes.
     pub nodes: usize,
 }
 
-/// Plans the replicas of all shards. The same candidates, in any order, give the same plan.
+/// Plans the replicas of all shards. The result does not depend on the order of `candidates`.
 ///
-/// Zones are kept apart as far as there are enough of them. No node takes more than its even
-/// share of replicas, rounded up, unless zones or distinctness leave no other.
-pub fn plan(candidates: &[Candidate], shards: u32, replication: u32) -> Result<ShardMap, TooFewNodes> {
+/// A shard's replicas go to different zones if there are enough. No node gets more than its even share of replicas,
+/// rounded up, unless the need for distinct zones or nodes leaves no alternative.
+pub fn plan(candidates: &[Candidate], shards: u32, replication: u32) -> Result<ShardMap, TooFewNodesError> {
     let zones: BTreeMap<NodeId, &str> = candidates.iter().map(|c| (c.node, c.zone.as_str())).collect();
     if zones.len() < replication as usize {
-        return Err(TooFewNodes { replication, nodes: zones.len() });
+        return Err(TooFewNodesError { replication, nodes: zones.len() });
     }
-    let mut ring: HashRing<(NodeId, u32), Stable> = HashRing::with_hasher(Stable);
-    ring.batch_add(zones.keys().flat_map(|node| (0..POINTS).map(move |point| (*node, point))).collect());
+    let mut ring: HashRing<(NodeId, u32), StableHasherBuilder> = HashRing::with_hasher(StableHasherBuilder);
+    ring.batch_add(zones.keys().flat_map(|node| (0..POINTS_PER_NODE).map(move |point| (*node, point))).collect());
     let share = (shards as usize * replication as usize).div_ceil(zones.len());
     let mut load: BTreeMap<NodeId, usize> = zones.keys().map(|node| (*node, 0)).collect();
     let mut replicas = Vec::with_capacity(shards as usize);
@@ -66,7 +66,7 @@ pub fn plan(candidates: &[Candidate], shards: u32, replication: u32) -> Result<S
     Ok(ShardMap { replicas })
 }
 
-/// Takes nodes in ring order; the rules are given up one by one, the dearest last: zones apart, then an even load.
+/// Picks nodes in ring order, relaxing the constraints as needed: even load first, distinct zones last.
 fn choose(
     order: &[NodeId],
     zones: &BTreeMap<NodeId, &str>,
@@ -75,15 +75,15 @@ fn choose(
     replication: usize,
 ) -> Vec<NodeId> {
     let mut chosen: Vec<NodeId> = Vec::with_capacity(replication);
-    // Where the load cannot be even, the least loaded goes first: then nobody gets much more than its share.
+    // If the load cannot be even, prefer the least loaded nodes, so that none gets much more than its share.
     let mut by_load = order.to_vec();
     by_load.sort_by_key(|node| load[node]);
-    for (apart, even) in [(true, true), (true, false), (false, true), (false, false)] {
-        for node in if even { order } else { &by_load } {
-            let full = chosen.len() == replication || chosen.contains(node);
-            let zone_taken = apart && chosen.iter().any(|other| zones[other] == zones[node]);
-            let loaded = even && load[node] >= share;
-            if !full && !zone_taken && !loaded {
+    for (distinct_zones, even_load) in [(true, true), (true, false), (false, true), (false, false)] {
+        for node in if even_load { order } else { &by_load } {
+            let not_needed = chosen.len() == replication || chosen.contains(node);
+            let zone_taken = distinct_zones && chosen.iter().any(|other| zones[other] == zones[node]);
+            let at_capacity = even_load && load[node] >= share;
+            if !not_needed && !zone_taken && !at_capacity {
                 chosen.push(*node);
             }
         }
@@ -93,9 +93,9 @@ fn choose(
 
 /// XXH3 with a fixed seed: a plan must not depend on the process that makes it.
 #[derive(Clone, Copy, Debug, Default)]
-struct Stable;
+struct StableHasherBuilder;
 
-impl BuildHasher for Stable {
+impl BuildHasher for StableHasherBuilder {
     type Hasher = Xxh3Hasher;
 
     fn build_hasher(&self) -> Xxh3Hasher {
@@ -126,7 +126,7 @@ mod tests {
 
     #[test]
     fn too_few_nodes_is_an_error() {
-        assert_eq!(plan(&candidates(&[0, 0]), 16, 3), Err(TooFewNodes { replication: 3, nodes: 2 }));
+        assert_eq!(plan(&candidates(&[0, 0]), 16, 3), Err(TooFewNodesError { replication: 3, nodes: 2 }));
     }
 
     #[test]
@@ -146,7 +146,7 @@ mod tests {
             shards in 1u32..64,
         ) {
             let mut candidates = candidates(&zones);
-            let map = plan(&candidates, shards, 3).expect("three nodes at least");
+            let map = plan(&candidates, shards, 3).expect("there are at least 3 nodes");
             prop_assert_eq!(map.shards(), shards);
             let mut load: BTreeMap<NodeId, usize> = BTreeMap::new();
             for replicas in &map.replicas {
@@ -160,7 +160,7 @@ mod tests {
                 prop_assert!(load.values().all(|l| *l <= share + 1));
             }
             candidates.reverse();
-            prop_assert_eq!(plan(&candidates, shards, 3).expect("again"), map);
+            prop_assert_eq!(plan(&candidates, shards, 3).expect("enough nodes"), map);
         }
     }
 }

@@ -1,7 +1,7 @@
-//! What can be asked of a shard besides checks: suppressions by their attributes, exemptions, counters.
+//! Shard queries other than checks, such as searches for suppressions (opt-outs), exemptions and counters.
 //!
-//! The leader answers, once it has made sure that it still leads, so an answer shows every write
-//! that was acknowledged before the question.
+//! The leader serves a query after confirming its leadership, so the response reflects every write acknowledged before
+//! the query.
 
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
@@ -10,7 +10,7 @@ use crate::block::{Block, BlockId};
 use crate::cell::{Cell, CellName};
 use crate::changes::ChangePage;
 use crate::counts::Counts;
-use crate::exemption::{Exemption, Ground};
+use crate::exemption::{Basis, Exemption};
 use crate::feed::{FeedPage, Topic};
 use crate::ids::{RegistryId, TenantId, VersionId};
 use crate::journal::JournalPage;
@@ -19,201 +19,202 @@ use crate::past::{PastPage, PastQuery};
 use crate::record::{Record, Table};
 use crate::suppression::{Removal, Suppression};
 
-/// Most entries in one page.
-pub const MAX_PAGE: u32 = 1_000;
+/// The maximum number of entries in a page.
+pub const MAX_PAGE_SIZE: u32 = 1_000;
 
-/// One question to a shard.
+/// A read request to a shard's leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ShardQuery {
-    /// Suppressions of a tenant, in the order of an index.
-    Search(Search),
-    /// Exemptions of a number, ended ones included.
+    /// A tenant's suppressions, in index order.
+    Search(SuppressionSearch),
+    /// A number's exemptions, including revoked ones.
     Exemptions {
-        /// Whose.
+        /// The tenant that owns the exemptions.
         tenant: TenantId,
-        /// Of which number.
+        /// The number to look up.
         number: PhoneNumber,
     },
-    /// Exemptions of a tenant, in the order of their numbers.
+    /// A tenant's exemptions, ordered by phone number.
     SearchExemptions(ExemptionSearch),
-    /// Live suppressions in each registry, by tenant.
+    /// The number of active suppressions per registry and tenant.
     Live,
-    /// Counters of days.
+    /// Daily counters for a range of dates.
     Counts {
-        /// Of which tenant; none means all.
+        /// The tenant, or `None` for all tenants.
         tenant: Option<TenantId>,
         /// The first day.
         first: Date,
-        /// The last day.
+        /// The last day, inclusive.
         last: Date,
     },
-    /// A page of a table, of all tenants, in the order of its keys.
+    /// A page of a table, across all tenants, in key order.
     Table {
-        /// Which.
+        /// The table to read.
         table: Table,
-        /// Where to go on: what the page before ended with.
+        /// The pagination cursor: `next` from the previous page.
         #[serde(with = "serde_bytes")]
         after: Option<Vec<u8>>,
     },
-    /// Some blocks of a complete version, ascending.
+    /// A page of the blocks of a sealed list version, in ascending order.
     Blocks {
-        /// Of which registry.
+        /// The registry that the version belongs to.
         registry: RegistryId,
-        /// Which version.
+        /// The version to read.
         version: VersionId,
-        /// The first block that may be among them.
+        /// The lowest block ID to return.
         from: BlockId,
     },
-    /// The beginning of the journal.
+    /// The oldest entries of the journal, the queue of unarchived audit records.
     Journal,
-    /// What a cell holds.
+    /// The value of a cell, which routers use to coordinate.
     Cell(CellName),
-    /// A part of a feed.
+    /// A page of an event feed.
     Feed {
-        /// Which.
+        /// The feed to read.
         topic: Topic,
-        /// Behind how many of its events; without it, only how far the feed reaches.
+        /// Return the events after this position. `None` returns only the feed's bounds.
         after: Option<u64>,
-        /// How long to wait for more if it ends there, milliseconds.
+        /// How long to wait for new events if there are none, in milliseconds.
         wait_ms: u32,
     },
     /// The tenants that have an active exemption for a number. Needs feature level 5.
     ExemptTenants(PhoneNumber),
-    /// The past of some numbers. Needs feature level 5.
+    /// The history of the given numbers. Needs feature level 5.
     Past(PastQuery),
-    /// All opt-out events of a number that the feed has, up to that of a new opt-out. Needs feature level 5.
+    /// A number's retained opt-out events, up to and including the event of a new opt-out. Needs feature level 5.
     NumberEvents {
         /// The tenant.
         tenant: TenantId,
         /// The number.
         number: PhoneNumber,
-        /// The position after the new opt-out's entry of the feed.
+        /// The feed position just after the new opt-out's entry.
         through: u64,
     },
     /// The changes of opt-outs and exemptions after a position. Needs feature level 5.
     Changes {
-        /// The position.
+        /// The change feed position to resume after.
         after: u64,
     },
 }
 
-/// Which exemptions.
+/// The filters and pagination of an exemption search.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExemptionSearch {
-    /// Whose.
+    /// The tenant that owns the exemptions.
     pub tenant: TenantId,
     /// The first number, E.164 digits.
     pub first: u64,
-    /// The last number.
+    /// The last number, inclusive.
     pub last: u64,
-    /// Only those that came from here.
+    /// Only exemptions from this source.
     pub source: Option<String>,
-    /// Only those that rest on this.
-    pub ground: Option<Ground>,
-    /// Those that have ended, instead of those that stand.
+    /// Only exemptions with this basis.
+    pub ground: Option<Basis>,
+    /// Return revoked exemptions instead of active ones.
     pub ended: bool,
-    /// Where to go on: the place of the last one of the page before.
+    /// The pagination cursor: the sort key of the previous page's last exemption.
     #[serde(with = "serde_bytes")]
     pub after: Option<Vec<u8>>,
-    /// Most exemptions in the answer.
+    /// The maximum number of exemptions to return.
     pub limit: u32,
 }
 
-/// Which suppressions, in which order.
+/// The filters, order and pagination of a suppression search.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Search {
-    /// Whose.
+pub struct SuppressionSearch {
+    /// The tenant that owns the suppressions.
     pub tenant: TenantId,
-    /// The index to walk.
-    pub by: By,
+    /// The index and range to scan.
+    pub by: SearchIndex,
     /// Only this registry.
     pub registry: Option<RegistryId>,
-    /// Where to go on: the place of the last entry of the page before.
+    /// The pagination cursor: the sort key of the previous page's last entry.
     #[serde(with = "serde_bytes")]
     pub after: Option<Vec<u8>>,
-    /// Most entries in the answer.
+    /// The maximum number of entries to return.
     pub limit: u32,
 }
 
-/// An index over suppressions. Each orders its entries in its own way; the order is the same on all shards.
+/// A range of one suppression index. Each index has its own order, which is the same on all shards. Times are Unix
+/// milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum By {
-    /// By number: those in a range.
+pub enum SearchIndex {
+    /// Suppressions in a range of phone numbers, ordered by number.
     Number {
         /// The first number, E.164 digits.
         first: u64,
-        /// The last number.
+        /// The last number, inclusive.
         last: u64,
     },
-    /// By the time they were added, in a range, milliseconds since 1970.
+    /// Suppressions added in a time range, oldest first.
     Added {
-        /// From.
+        /// The start of the range.
         from_ms: u64,
-        /// Until, inclusive.
+        /// The end of the range, inclusive.
         until_ms: u64,
     },
-    /// Those with this very reason, by the time they were added.
+    /// Suppressions with a given reason, ordered by the time they were added.
     Reason {
-        /// The reason.
+        /// The reason, matched exactly.
         reason: String,
-        /// From.
+        /// The start of the range.
         from_ms: u64,
-        /// Until, inclusive.
+        /// The end of the range, inclusive.
         until_ms: u64,
     },
-    /// Those that this person entered, by the time they were added.
+    /// Suppressions entered by a given person, ordered by the time they were added.
     AddedBy {
-        /// Who.
+        /// The person who entered them.
         added_by: String,
-        /// From.
+        /// The start of the range.
         from_ms: u64,
-        /// Until, inclusive.
+        /// The end of the range, inclusive.
         until_ms: u64,
     },
-    /// Those that nobody verified since a time, longest ago first.
+    /// Suppressions not verified since a cutoff, least recently verified first.
     NotVerifiedSince {
-        /// The time, milliseconds since 1970.
+        /// The cutoff time.
         since_ms: u64,
     },
-    /// Those that were removed, by the time of their removal.
+    /// Removed suppressions, ordered by removal time.
     Removed {
-        /// From.
+        /// The start of the range.
         from_ms: u64,
-        /// Until, inclusive.
+        /// The end of the range, inclusive.
         until_ms: u64,
     },
 }
 
-/// What a shard answers to a question.
+/// The response to a [`ShardQuery`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum ShardAnswer {
+pub enum QueryResponse {
     /// Suppressions, in the order of the index.
     Entries {
         /// The entries.
-        entries: Vec<Entry>,
+        entries: Vec<SuppressionEntry>,
         /// Whether there are more.
         more: bool,
     },
     /// Exemptions of a number.
     Exemptions(Vec<(Exemption, Option<Removal>)>),
-    /// Exemptions, in the order of their numbers.
+    /// The results of an exemption search, ordered by phone number.
     FoundExemptions {
         /// The exemptions.
-        found: Vec<FoundExemption>,
+        found: Vec<ExemptionEntry>,
         /// Whether there may be more.
         more: bool,
     },
-    /// Live suppressions in each registry, by tenant.
+    /// The number of active suppressions per registry and tenant.
     Live(Vec<(RegistryId, TenantId, u64)>),
     /// Tenants, in ascending order.
     Tenants(Vec<TenantId>),
-    /// Counters of days.
+    /// Daily counters.
     Counts(Vec<(TenantId, Date, Counts)>),
     /// A page of a table.
     Table {
         /// The entries.
         records: Vec<Record>,
-        /// Where to go on; none at the end.
+        /// The cursor for the next page, or `None` on the last page.
         #[serde(with = "serde_bytes")]
         next: Option<Vec<u8>>,
     },
@@ -221,47 +222,49 @@ pub enum ShardAnswer {
     Blocks {
         /// The blocks, none of them empty.
         blocks: Vec<(BlockId, Block)>,
-        /// The block to go on from; none at the end.
+        /// The start of the next page, or `None` on the last page.
         next: Option<BlockId>,
     },
-    /// The beginning of the journal.
+    /// The oldest entries of the journal.
     Journal(JournalPage),
-    /// What a cell holds.
+    /// The value of a cell.
     Cell(Cell),
-    /// A part of a feed.
+    /// A page of an event feed.
     Feed(FeedPage),
-    /// The past of some numbers.
+    /// The history of the queried numbers.
     Past(PastPage),
     /// Changes of opt-outs and exemptions.
     Changes(ChangePage),
 }
 
-/// One suppression in an answer.
+/// One result of a suppression search.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Entry {
-    /// Its place in the index: greater than that of the entry before, on all shards together.
+pub struct SuppressionEntry {
+    /// The entry's sort key in the index, comparable across shards.
     #[serde(with = "serde_bytes")]
-    pub place: Vec<u8>,
+    #[serde(rename = "place")]
+    pub sort_key: Vec<u8>,
     /// The number.
     pub number: PhoneNumber,
     /// The registry.
     pub registry: RegistryId,
     /// The suppression.
     pub suppression: Suppression,
-    /// How it was removed, if it was.
+    /// The removal, if the suppression was removed.
     pub removal: Option<Removal>,
 }
 
-/// One exemption in an answer.
+/// One result of an exemption search.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FoundExemption {
-    /// Its place among all: greater than that of the one before, on all shards together.
+pub struct ExemptionEntry {
+    /// The entry's sort key, comparable across shards.
     #[serde(with = "serde_bytes")]
-    pub place: Vec<u8>,
+    #[serde(rename = "place")]
+    pub sort_key: Vec<u8>,
     /// The number.
     pub number: PhoneNumber,
     /// The exemption.
     pub exemption: Exemption,
-    /// How it ended, if it did.
+    /// The revocation, if the exemption was revoked.
     pub removal: Option<Removal>,
 }

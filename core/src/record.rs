@@ -1,4 +1,4 @@
-//! What a shard keeps entry by entry, whole: as a backup holds it, and as a shard takes it back.
+//! Self-contained records of a shard's suppressions (opt-outs), exemptions and counters, used for backup and restore.
 
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
@@ -7,33 +7,33 @@ use crate::counts::Counts;
 use crate::exemption::Exemption;
 use crate::ids::{RegistryId, RequestId, TenantId};
 use crate::number::PhoneNumber;
-use crate::suppression::{FIXED_BYTES, Removal, Suppression};
+use crate::suppression::{ENTRY_OVERHEAD_BYTES, Removal, Suppression};
 
-/// One of the tables that a shard keeps its entries in.
+/// A table of records in a shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Table {
-    /// Suppressions that stand.
+    /// Active suppressions.
     Standing,
     /// Suppressions that were removed.
     Removed,
-    /// Exemptions, ended ones included.
+    /// Exemptions, including revoked ones.
     Exemptions,
-    /// Counters of days.
+    /// Daily counters.
     Counts,
 }
 
-/// One entry of a table, with all that is known of it.
+/// One complete row of a [`Table`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
     /// A suppression.
     Suppression {
         /// The number.
         number: PhoneNumber,
-        /// The live registry.
+        /// The internal (opt-out) registry.
         registry: RegistryId,
         /// The suppression.
         suppression: Suppression,
-        /// How it was removed, if it was.
+        /// The removal, if the suppression was removed.
         removal: Option<Removal>,
     },
     /// An exemption.
@@ -42,12 +42,12 @@ pub enum Record {
         number: PhoneNumber,
         /// The exemption.
         exemption: Exemption,
-        /// How it was ended, if it was.
+        /// The revocation, if the exemption was revoked.
         removal: Option<Removal>,
     },
-    /// What was counted on a day.
+    /// A tenant's counters for one day.
     Counts {
-        /// Of which tenant.
+        /// The tenant.
         tenant: TenantId,
         /// The day, UTC.
         day: Date,
@@ -59,15 +59,15 @@ pub enum Record {
 // === impl Table ===
 
 impl Table {
-    /// All of them, in the order in which they must be read while entries change: a suppression that is removed
-    /// meanwhile leaves the first for the second, so that it is found in one of them at least.
+    /// All tables, in the order in which they must be scanned during concurrent writes. A removal moves a suppression
+    /// from the first table to the second, so the scan sees it at least once.
     pub const ALL: [Table; 4] = [Table::Standing, Table::Removed, Table::Exemptions, Table::Counts];
 }
 
 // === impl Record ===
 
 impl Record {
-    /// The tenant that it belongs to.
+    /// Returns the tenant that owns the record.
     pub fn tenant(&self) -> TenantId {
         match self {
             Record::Suppression { suppression, .. } => suppression.tenant,
@@ -76,19 +76,21 @@ impl Record {
         }
     }
 
-    /// The most bytes that an opt-out or an exemption takes in logs and messages.
+    /// Returns an upper bound on the encoded size of an opt-out or exemption in log entries and messages.
     pub fn size(&self) -> usize {
-        let of = |removal: &Option<Removal>| {
-            removal.as_ref().map_or(0, |removal| FIXED_BYTES + removal.reason.len() + removal.removed_by.len())
+        let removal_size = |removal: &Option<Removal>| {
+            removal.as_ref().map_or(0, |removal| ENTRY_OVERHEAD_BYTES + removal.reason.len() + removal.removed_by.len())
         };
         match self {
-            Record::Suppression { suppression, removal, .. } => suppression.size() + of(removal),
-            Record::Exemption { exemption, removal, .. } => FIXED_BYTES + exemption.details.len() + of(removal),
-            Record::Counts { .. } => FIXED_BYTES,
+            Record::Suppression { suppression, removal, .. } => suppression.size() + removal_size(removal),
+            Record::Exemption { exemption, removal, .. } => {
+                ENTRY_OVERHEAD_BYTES + exemption.details.len() + removal_size(removal)
+            }
+            Record::Counts { .. } => ENTRY_OVERHEAD_BYTES,
         }
     }
 
-    /// How it ended, if it is an opt-out or an exemption.
+    /// Returns the `removal` field, or `None` for counters.
     pub fn removal_mut(&mut self) -> Option<&mut Option<Removal>> {
         match self {
             Record::Suppression { removal, .. } | Record::Exemption { removal, .. } => Some(removal),
@@ -96,7 +98,7 @@ impl Record {
         }
     }
 
-    /// The request that made it; none for counters, which many requests made.
+    /// Returns the ID of the request that created the record, or `None` for counters, which aggregate many requests.
     pub fn id(&self) -> Option<RequestId> {
         match self {
             Record::Suppression { suppression, .. } => Some(suppression.id),

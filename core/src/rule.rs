@@ -1,8 +1,7 @@
-//! Rules: patterns that list numbers without naming them.
+//! Suppression rules: patterns that make every matching phone number LISTED.
 //!
-//! All rules are evaluated for every check, so they are prepared once for each catalog that changes
-//! them: area codes, exchanges and prefixes are looked up, regular expressions are run as sets in
-//! time linear in the number's digits. [`RuleSet`] is that preparation.
+//! Every check evaluates the rules, so they are compiled into a [`RuleSet`] once per change. Area codes, exchanges and
+//! prefixes become index lookups, and regular expressions run as sets, in time linear in the number's length.
 
 mod examples;
 mod regexes;
@@ -19,16 +18,16 @@ use crate::ids::{RequestId, TenantId};
 use crate::number::PhoneNumber;
 use crate::shared_map::SharedMap;
 
-/// Most rules in a catalog.
+/// The maximum number of rules in a catalog.
 pub const MAX_RULES: usize = 10_000;
-/// Most of them that are regular expressions.
+/// The maximum number of regular expression rules in a catalog.
 pub const MAX_REGEX_RULES: usize = 1_000;
-/// Longest regular expression, bytes.
+/// The maximum source length of a regular expression.
 pub const MAX_REGEX_BYTES: usize = 256;
-/// Largest compiled regular expression, bytes.
+/// The maximum compiled size of one regular expression.
 const MAX_COMPILED_BYTES: usize = 64 << 10;
 
-/// Which numbers a rule lists.
+/// The phone numbers that a rule matches.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Pattern {
     /// All of an area code, or of a country outside North America.
@@ -41,27 +40,27 @@ pub enum Pattern {
     Regex(String),
 }
 
-/// One rule, as the catalog has it.
+/// A rule's record in the catalog.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rule {
-    /// Names it: the id of the request that made it.
+    /// The rule's ID, which is the ID of the request that created it.
     pub id: RequestId,
-    /// For whose checks it holds; none means all.
+    /// The tenant that the rule applies to, or `None` for all tenants.
     pub tenant: Option<TenantId>,
-    /// Which numbers it lists.
+    /// The numbers that the rule blocks.
     pub pattern: Pattern,
-    /// Why, for people.
+    /// A human-readable reason for the rule.
     pub description: String,
-    /// Who made it.
+    /// Who created the rule.
     pub author: String,
-    /// When, milliseconds since 1970.
+    /// The creation time, in Unix milliseconds.
     pub created_ms: u64,
 }
 
-/// A pattern that is none.
+/// An invalid rule pattern.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadPattern {
-    /// No such type.
+pub enum PatternError {
+    /// The rule type is unknown.
     #[error("the rule type must be area_code, exchange, prefix or regex")]
     Type,
     /// Not an area code.
@@ -79,15 +78,15 @@ pub enum BadPattern {
     /// Larger than allowed once compiled.
     #[error("this regular expression is too large: use fewer repetitions")]
     TooLarge,
-    /// One that lists every number there is.
+    /// The regular expression matches every number.
     #[error("this regular expression matches every number")]
-    Everything,
-    /// One that lists no number at all.
+    MatchesEverything,
+    /// The pattern matches no dialable number.
     #[error(
         "this regular expression matches no dialable number; it is matched against the E.164 form, such as \
          +12015550100, so for 201-555 start with ^\\+1201555"
     )]
-    Nothing,
+    MatchesNothing,
     /// Not a regular expression.
     #[error("invalid regular expression: {0}")]
     Regex(String),
@@ -96,46 +95,55 @@ pub enum BadPattern {
 // === impl Pattern ===
 
 impl Pattern {
-    /// Reads a pattern of a type (`area_code`, `exchange`, `prefix`, `regex`) that lists a number at least.
-    pub fn parse(kind: &str, text: &str) -> Result<Pattern, BadPattern> {
-        let pattern = Pattern::read(kind, text)?;
-        if pattern.examples().is_some_and(|some| some.is_empty()) { Err(BadPattern::Nothing) } else { Ok(pattern) }
+    /// Parses a pattern of type `area_code`, `exchange`, `prefix` or `regex`. Rejects one that is known to match no
+    /// number.
+    pub fn parse(kind: &str, text: &str) -> Result<Pattern, PatternError> {
+        let pattern = Pattern::parse_syntax(kind, text)?;
+        if pattern.examples().is_some_and(|numbers| numbers.is_empty()) {
+            Err(PatternError::MatchesNothing)
+        } else {
+            Ok(pattern)
+        }
     }
 
-    /// Two numbers that it lists, made up and always the same, or as many as there are; none if that takes too long to
-    /// say.
+    /// Returns up to 2 deterministic, fictitious numbers that match, or `None` if the search exceeds its budget.
     pub fn examples(&self) -> Option<Vec<PhoneNumber>> {
         let expression = match self {
             Pattern::AreaCode(area) if area.is_nanp() => format!(r"^\+1{area}"),
             Pattern::AreaCode(country) => format!(r"^\{country}"),
             Pattern::Exchange(exchange) => format!(r"^\+1\d\d\d{exchange:03}"),
             Pattern::Prefix(prefix) => format!(r"^\+1{prefix:06}"),
-            Pattern::Regex(text) => return examples::of(text, 2),
+            Pattern::Regex(text) => return examples::find(text, 2),
         };
-        examples::of(&expression, 2)
+        examples::find(&expression, 2)
     }
 
-    fn read(kind: &str, text: &str) -> Result<Pattern, BadPattern> {
+    fn parse_syntax(kind: &str, text: &str) -> Result<Pattern, PatternError> {
         let digits = |count: usize| text.len() == count && text.bytes().all(|b| b.is_ascii_digit());
         match kind {
-            "area_code" => text.parse().map(Pattern::AreaCode).map_err(|_| BadPattern::AreaCode),
+            "area_code" => text.parse().map(Pattern::AreaCode).map_err(|_| PatternError::AreaCode),
             "exchange" if digits(3) && text >= "200" => {
-                text.parse().map(Pattern::Exchange).map_err(|_| BadPattern::Exchange)
+                text.parse().map(Pattern::Exchange).map_err(|_| PatternError::Exchange)
             }
-            "exchange" => Err(BadPattern::Exchange),
-            "prefix" if digits(6) => text.parse().map(Pattern::Prefix).map_err(|_| BadPattern::Prefix),
-            "prefix" => Err(BadPattern::Prefix),
-            "regex" if text.len() > MAX_REGEX_BYTES => Err(BadPattern::TooLong),
+            "exchange" => Err(PatternError::Exchange),
+            "prefix" if digits(6) => text.parse().map(Pattern::Prefix).map_err(|_| PatternError::Prefix),
+            "prefix" => Err(PatternError::Prefix),
+            "regex" if text.len() > MAX_REGEX_BYTES => Err(PatternError::TooLong),
             "regex" => {
                 let compiled = compile(text)?;
-                // What matches no digits at all matches everything: most likely an empty line of a form.
-                if compiled.is_match(b"") { Err(BadPattern::Everything) } else { Ok(Pattern::Regex(text.into())) }
+                // An expression that matches the empty string matches everything. It most likely comes from a blank
+                // form field.
+                if compiled.is_match(b"") {
+                    Err(PatternError::MatchesEverything)
+                } else {
+                    Ok(Pattern::Regex(text.into()))
+                }
             }
-            _ => Err(BadPattern::Type),
+            _ => Err(PatternError::Type),
         }
     }
 
-    /// The word for its type.
+    /// Returns the API name of the pattern's type.
     pub fn kind(&self) -> &'static str {
         match self {
             Pattern::AreaCode(_) => "area_code",
@@ -157,27 +165,28 @@ impl fmt::Display for Pattern {
     }
 }
 
-fn compile(text: &str) -> Result<Regex, BadPattern> {
-    RegexBuilder::new(text).unicode(false).size_limit(MAX_COMPILED_BYTES).build().map_err(|why| match why {
-        regex::Error::CompiledTooBig(_) => BadPattern::TooLarge,
-        // The crate's own drawing of where the mistake is has several lines.
-        other => BadPattern::Regex(other.to_string().lines().last().unwrap_or_default().trim().to_owned()),
+fn compile(text: &str) -> Result<Regex, PatternError> {
+    RegexBuilder::new(text).unicode(false).size_limit(MAX_COMPILED_BYTES).build().map_err(|error| match error {
+        regex::Error::CompiledTooBig(_) => PatternError::TooLarge,
+        // The `regex` crate's error includes a multi-line diagram. Keep only the last line.
+        other => PatternError::Regex(other.to_string().lines().last().unwrap_or_default().trim().to_owned()),
     })
 }
 
 /// All rules, prepared for matching.
 #[derive(Clone, Default)]
 pub struct RuleSet {
-    /// What it was prepared from.
-    of: SharedMap<RequestId, Arc<Rule>>,
-    /// In the order of their ids.
+    /// The catalog's rule map that this set was built from.
+    source: SharedMap<RequestId, Arc<Rule>>,
+    /// Sorted by ID.
     rules: Vec<Arc<Rule>>,
-    /// Which rule is for what, ordered, so that a set of thousands is copied and added to quickly.
+    /// Pairs of a key and an index into `rules`. Sorted vectors are cheap to clone and extend, even with thousands of
+    /// rules.
     by_area: Vec<(Area, u32)>,
     by_exchange: Vec<(u16, u32)>,
     by_prefix: Vec<(u32, u32)>,
     regexes: Regexes,
-    /// Which rules are regular expressions.
+    /// The indexes in `rules` of the regular expressions.
     by_regex: Vec<u32>,
 }
 
@@ -186,43 +195,43 @@ pub struct RuleSet {
 impl RuleSet {
     /// Prepares the rules of a catalog.
     pub fn new(rules: &SharedMap<RequestId, Arc<Rule>>) -> RuleSet {
-        RuleSet::default().then(rules)
+        RuleSet::default().updated(rules)
     }
 
-    /// Prepares the rules of the next catalog. What is prepared already is taken over: a rule that is added to thousands costs
-    /// little more than the first.
-    pub fn then(&self, rules: &SharedMap<RequestId, Arc<Rule>>) -> RuleSet {
+    /// Builds the set for an updated rule map, reusing the work in `self`. Adding a rule to thousands costs little more
+    /// than adding the first.
+    pub fn updated(&self, rules: &SharedMap<RequestId, Arc<Rule>>) -> RuleSet {
         let same = |(old, new): (&Arc<Rule>, &Arc<Rule>)| Arc::ptr_eq(old, new);
-        let grew = self.rules.len() <= rules.len() && self.rules.iter().zip(rules.values()).all(same);
-        let mut set = if grew { self.clone() } else { RuleSet::default() };
-        set.of = rules.clone();
-        for (rule, at) in rules.values().zip(0u32..).skip(set.rules.len()) {
+        let only_appended = self.rules.len() <= rules.len() && self.rules.iter().zip(rules.values()).all(same);
+        let mut set = if only_appended { self.clone() } else { RuleSet::default() };
+        set.source = rules.clone();
+        for (rule, position) in rules.values().zip(0u32..).skip(set.rules.len()) {
             match &rule.pattern {
-                Pattern::AreaCode(area) => set.by_area.push((*area, at)),
-                Pattern::Exchange(exchange) => set.by_exchange.push((*exchange, at)),
-                Pattern::Prefix(prefix) => set.by_prefix.push((*prefix, at)),
-                Pattern::Regex(_) => set.by_regex.push(at),
+                Pattern::AreaCode(area) => set.by_area.push((*area, position)),
+                Pattern::Exchange(exchange) => set.by_exchange.push((*exchange, position)),
+                Pattern::Prefix(prefix) => set.by_prefix.push((*prefix, position)),
+                Pattern::Regex(_) => set.by_regex.push(position),
             }
             set.rules.push(Arc::clone(rule));
         }
         set.by_area.sort();
         set.by_exchange.sort();
         set.by_prefix.sort();
-        set.regexes = self.regexes.then(&set.rules, &set.by_regex);
+        set.regexes = self.regexes.updated(&set.rules, &set.by_regex);
         set
     }
 
-    /// Whether it was prepared from this very map, and nothing was changed in it since.
-    pub fn are(&self, rules: &SharedMap<RequestId, Arc<Rule>>) -> bool {
-        self.of.is_copy_of(rules)
+    /// Returns whether this set was built from `rules` or an unmodified clone of it.
+    pub fn is_built_from(&self, rules: &SharedMap<RequestId, Arc<Rule>>) -> bool {
+        self.source.is_copy_of(rules)
     }
 
-    /// How many rules there are.
+    /// Returns the number of rules.
     pub fn len(&self) -> usize {
         self.rules.len()
     }
 
-    /// Whether there is none.
+    /// Returns whether there are no rules.
     pub fn is_empty(&self) -> bool {
         self.rules.is_empty()
     }
@@ -232,35 +241,35 @@ impl RuleSet {
         self.regexes.has(tenant)
     }
 
-    /// The rules that list this number for this tenant, in the order of their ids.
+    /// Returns the global and tenant rules that match `number`, ordered by ID.
     pub fn matching(&self, number: PhoneNumber, tenant: TenantId) -> Vec<&Rule> {
         if self.rules.is_empty() {
             return Vec::new();
         }
-        let mut found: Vec<u32> = Vec::new();
+        let mut matched: Vec<u32> = Vec::new();
         let area = number.area();
-        found.extend(of(&self.by_area, area));
+        matched.extend(lookup(&self.by_area, area));
         if area.is_nanp() {
             // Eleven digits: 1, area code, exchange, line.
             let prefix = u32::try_from(number.block().0 % 1_000_000).expect("six digits");
             let exchange = u16::try_from(prefix % 1_000).expect("three digits");
-            found.extend(of(&self.by_exchange, exchange));
-            found.extend(of(&self.by_prefix, prefix));
+            matched.extend(lookup(&self.by_exchange, exchange));
+            matched.extend(lookup(&self.by_prefix, prefix));
         }
-        self.regexes.find(number, tenant, &mut found);
-        found.sort_unstable();
-        found
+        self.regexes.find(number, tenant, &mut matched);
+        matched.sort_unstable();
+        matched
             .into_iter()
-            .map(|at| self.rules[at as usize].as_ref())
+            .map(|position| self.rules[position as usize].as_ref())
             .filter(|rule| rule.tenant.is_none_or(|owner| owner == tenant))
             .collect()
     }
 }
 
-/// The rules for one area, exchange or prefix.
-fn of<K: Ord + Copy>(index: &[(K, u32)], key: K) -> impl Iterator<Item = u32> + '_ {
+/// Returns the indexes of the rules for one area, exchange or prefix.
+fn lookup<K: Ord + Copy>(index: &[(K, u32)], key: K) -> impl Iterator<Item = u32> + '_ {
     let first = index.partition_point(|(other, _)| *other < key);
-    index[first..].iter().take_while(move |(other, _)| *other == key).map(|(_, at)| *at)
+    index[first..].iter().take_while(move |(other, _)| *other == key).map(|(_, position)| *position)
 }
 
 impl FromIterator<Rule> for RuleSet {
@@ -306,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn each_type_lists_what_it_says() {
+    fn each_pattern_type_matches_its_numbers() {
         let set = set(&[
             ("area_code", "201", None),
             ("exchange", "555", None),
@@ -322,47 +331,47 @@ mod tests {
     }
 
     #[test]
-    fn a_tenants_rule_lists_for_that_tenant_only() {
+    fn tenant_rule_applies_only_to_its_tenant() {
         let set = set(&[("area_code", "201", Some(2)), ("area_code", "201", None)]);
         assert_eq!(ids(&set, "2015550100", 1), [2]);
         assert_eq!(ids(&set, "2015550100", 2), [1, 2]);
     }
 
     #[test]
-    fn what_is_no_pattern_is_refused() {
-        use BadPattern as B;
-        for (kind, text, why) in [
+    fn invalid_patterns_are_rejected() {
+        use PatternError as B;
+        for (kind, text, error) in [
             ("area", "201", B::Type),
             ("area_code", "20", B::AreaCode),
             ("exchange", "155", B::Exchange),
             ("exchange", "5555", B::Exchange),
             ("prefix", "20155", B::Prefix),
             ("prefix", "20155x", B::Prefix),
-            ("regex", "", B::Everything),
-            ("regex", "a*", B::Everything),
+            ("regex", "", B::MatchesEverything),
+            ("regex", "a*", B::MatchesEverything),
             ("regex", &"a".repeat(MAX_REGEX_BYTES + 1), B::TooLong),
             ("regex", r"((\d{50}){50}){50}", B::TooLarge),
-            // Written as people write numbers, and numbers that nobody has.
-            ("regex", "^201555", B::Nothing),
-            ("regex", "201-555-[0-9]{4}", B::Nothing),
-            ("regex", r"\(201\) 555", B::Nothing),
-            ("regex", r"^\+1201555\d{5}", B::Nothing),
-            ("regex", r"^\+1201155", B::Nothing),
-            ("prefix", "201155", B::Nothing),
-            ("exchange", "911", B::Nothing),
-            ("area_code", "123", B::Nothing),
+            // Patterns written for a display format instead of E.164, or for numbers that cannot exist.
+            ("regex", "^201555", B::MatchesNothing),
+            ("regex", "201-555-[0-9]{4}", B::MatchesNothing),
+            ("regex", r"\(201\) 555", B::MatchesNothing),
+            ("regex", r"^\+1201555\d{5}", B::MatchesNothing),
+            ("regex", r"^\+1201155", B::MatchesNothing),
+            ("prefix", "201155", B::MatchesNothing),
+            ("exchange", "911", B::MatchesNothing),
+            ("area_code", "123", B::MatchesNothing),
         ] {
-            assert_eq!(Pattern::parse(kind, text), Err(why), "{kind} {text}");
+            assert_eq!(Pattern::parse(kind, text), Err(error), "{kind} {text}");
         }
-        assert!(matches!(Pattern::parse("regex", "("), Err(B::Regex(why)) if !why.contains('\n')));
+        assert!(matches!(Pattern::parse("regex", "("), Err(B::Regex(error)) if !error.contains('\n')));
     }
 
     #[test]
-    fn a_set_made_from_the_one_before_matches_as_one_made_anew() {
+    fn incremental_update_matches_full_rebuild() {
         let patterns = [("area_code", "201"), ("prefix", "201555"), ("regex", r"^\+1201555\d*0$"), ("exchange", "555")];
         let mut rules = SharedMap::default();
         let mut set = RuleSet::default();
-        // Ids come in order, as a rule; some do not, and some rules go again.
+        // IDs mostly ascend, but some are out of order. An ID that appears again removes its rule.
         for (step, id) in [10, 20, 30, 40, 50, 5, 60, 20, 35, 70, 50, 80].into_iter().enumerate() {
             let (kind, text) = patterns[step % patterns.len()];
             let pattern = Pattern::parse(kind, text).expect("a pattern");
@@ -371,16 +380,16 @@ mod tests {
                 let rule = Rule { id, tenant: None, pattern, description: text.clone(), author: text, created_ms: 0 };
                 rules.insert(id, Arc::new(rule));
             }
-            set = set.then(&rules);
-            let anew = RuleSet::new(&rules);
+            set = set.updated(&rules);
+            let rebuilt = RuleSet::new(&rules);
             for number in ["2015550100", "2015550101", "2025550100", "2012220100"] {
-                assert_eq!(ids(&set, number, 1), ids(&anew, number, 1), "{number} after step {step}");
+                assert_eq!(ids(&set, number, 1), ids(&rebuilt, number, 1), "{number} after step {step}");
             }
         }
     }
 
     #[test]
-    fn a_rule_that_cannot_be_read_lists_every_number() {
+    fn uncompilable_rule_matches_every_number() {
         let rule = Rule {
             id: RequestId(1),
             tenant: Some(TenantId(2)),

@@ -1,4 +1,4 @@
-//! Names of brands and campaigns, compared the way people mean them.
+//! Normalizes brand and campaign names, so that different spellings of a name compare equal.
 //!
 //! Treating two names as the same makes more opt-outs apply, so the comparison errs in that direction.
 
@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use icu_normalizer::DecomposingNormalizerBorrowed;
 use serde::{Deserialize, Serialize};
 
-/// What programs and spreadsheets send when they have no value, in lowercase without punctuation.
+/// Values that programs and spreadsheets send for a missing name, in lowercase without punctuation.
 const PLACEHOLDERS: [&str; 28] = [
     "allbrands",
     "anybrand",
@@ -76,12 +76,12 @@ const SUFFIXES: [&str; 15] = [
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeclaredNames(BTreeMap<String, String>);
 
-/// What all spellings of a name have in common. `None` for a placeholder, or a name without a letter or digit.
+/// Returns the normalized form of a name, or `None` for a placeholder or a name without a letter or digit.
 ///
-/// It ignores case, accents, Unicode forms, spaces, punctuation, "and", a leading "the" and legal forms. Word boundaries do not
-/// count, because `AcmeInc` is `Acme Inc`.
+/// It ignores case, accents, Unicode forms, spaces, punctuation, "and", a leading "the" and legal forms. Word
+/// boundaries are ignored too, because `AcmeInc` is `Acme Inc`.
 pub fn key(name: &str) -> Option<String> {
-    let name = repaired(name.trim());
+    let name = clean_up(name.trim());
     if TEMPLATES.iter().any(|(start, end)| name.starts_with(start) && name.ends_with(end)) {
         return None;
     }
@@ -98,23 +98,23 @@ pub fn key(name: &str) -> Option<String> {
     Some(if key.is_empty() { letters } else { key.to_owned() })
 }
 
-/// A name without trademark signs, HTML's `&amp;`, and the damage of reading UTF-8 as Latin-1.
-fn repaired(name: &str) -> String {
+/// Removes trademark signs, decodes `&amp;`, and repairs UTF-8 that was misread as Latin-1.
+fn clean_up(name: &str) -> String {
     let latin1: Option<Vec<u8>> = name.chars().map(|letter| u8::try_from(letter).ok()).collect();
     let decoded = latin1.and_then(|bytes| String::from_utf8(bytes).ok());
     decoded.as_deref().unwrap_or(name).replace(['\u{2122}', '\u{2120}'], "").replace("&amp;", "&")
 }
 
-/// Through uppercase, because some letters have two lowercase forms.
+/// Converts to uppercase first, because some letters have two lowercase forms.
 fn fold_case(letters: impl Iterator<Item = char>) -> impl Iterator<Item = char> {
     letters.flat_map(char::to_uppercase).flat_map(char::to_lowercase)
 }
 
 impl DeclaredNames {
-    /// The most names of one kind that a tenant can declare.
+    /// The maximum number of brands, or of campaigns, that a tenant can declare.
     pub const MAX: usize = 500;
 
-    /// The key of a name. `None` if it counts as no name: it is a placeholder, or names are declared and it is not among them.
+    /// Returns the name's key, or `None` if it is a placeholder, or if names are declared and it is not among them.
     pub fn resolve(&self, name: &str) -> Option<String> {
         key(name).filter(|key| self.0.is_empty() || self.0.contains_key(key))
     }
@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn spellings_of_one_name_have_one_key_and_other_names_have_others() {
+    fn only_spellings_of_the_same_name_share_a_key() {
         let names: [&[&str]; 6] = [
             &[
                 "Harbor Solar",
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn placeholders_are_no_names() {
+    fn placeholders_have_no_key() {
         for name in
             ["", "-", "undefined", "NULL", "(none)", "N/A", "#N/A", "[object Object]", "{{ seller }}", "${NAME}", "%s%"]
         {
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn once_names_are_declared_any_other_counts_as_none() {
+    fn undeclared_name_does_not_resolve_once_any_is_declared() {
         let mut names = DeclaredNames::default();
         assert!(names.resolve("Harbour Solar").is_some());
         assert!(names.insert("Harbor Solar") && !names.insert("null"));

@@ -8,13 +8,13 @@
 pub struct Usage {
     /// The limit.
     pub limit: usize,
-    /// The amount in use by all.
+    /// The amount in use by all claimants.
     pub total: usize,
     /// The amount in use by the claimant.
     pub own: usize,
 }
 
-/// Who wants more of a limit.
+/// The kind of client that requests capacity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Claimant {
     /// The cluster's only tenant. It may use all of the limit.
@@ -30,7 +30,7 @@ pub enum Claimant {
 pub enum Shortage {
     /// The limit is reached.
     Limit,
-    /// The claimant has its share.
+    /// The claimant would exceed its fair share.
     Share,
 }
 

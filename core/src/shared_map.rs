@@ -1,5 +1,5 @@
-//! A sorted map that is copied for each change, as the catalog is: copies share the pages that did not change, so a copy costs next to
-//! nothing, a change one page, and what differs between two copies is found without a look at the rest.
+//! A copy-on-write sorted map, for data such as the catalog that is cloned on every change. Clones share unchanged
+//! pages, so a clone is nearly free, a write copies one page, and a diff skips the shared pages.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
@@ -10,59 +10,58 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// Most entries of a page.
-const PAGE: usize = 128;
+const MAX_PAGE_ENTRIES: usize = 128;
 
 type Page<K, V> = Arc<Vec<(K, V)>>;
 
-/// A sorted map. It is stored and sent as a [`BTreeMap`] is.
+/// A sorted map with cheap clones. It serializes exactly like a [`BTreeMap`].
 #[derive(Clone)]
 pub struct SharedMap<K, V> {
-    /// In order. None is empty.
+    /// Sorted by key. No page is empty.
     pages: Arc<Vec<Page<K, V>>>,
     len: usize,
 }
 
-/// What is different about a key.
+/// An entry that differs between two maps.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Difference<'m, K, V> {
     /// The key.
     pub key: &'m K,
-    /// What it had.
+    /// The old value, or `None` if the key was added.
     pub before: Option<&'m V>,
-    /// What it has.
-    pub now: Option<&'m V>,
+    /// The new value, or `None` if the key was removed.
+    pub after: Option<&'m V>,
 }
 
-/// A place in a map.
+/// An iteration position: the remaining pages, and an index into the first of them.
 struct Cursor<'m, K, V> {
     pages: &'m [Page<K, V>],
-    at: usize,
+    index: usize,
 }
 
 // === impl SharedMap ===
 
 impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
-    /// Finds an entry.
+    /// Returns the value for `key`.
     pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
     {
         let page = self.pages.get(self.page_of(key))?;
-        find(page, key).ok().map(|at| &page[at].1)
+        find(page, key).ok().map(|index| &page[index].1)
     }
 
-    /// Finds an entry, to change it here and in no copy.
+    /// Returns the value for `key` mutably, first copying its page if a clone shares it.
     pub fn get_mut<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
     where
         K: Borrow<Q>,
     {
         let page = self.page_of(key);
-        let at = find(self.pages.get(page)?, key).ok()?;
-        Some(&mut Arc::make_mut(&mut Arc::make_mut(&mut self.pages)[page])[at].1)
+        let index = find(self.pages.get(page)?, key).ok()?;
+        Some(&mut Arc::make_mut(&mut Arc::make_mut(&mut self.pages)[page])[index].1)
     }
 
-    /// Whether there is such an entry.
+    /// Returns whether the map contains `key`.
     pub fn contains_key<Q: Ord + ?Sized>(&self, key: &Q) -> bool
     where
         K: Borrow<Q>,
@@ -70,9 +69,9 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
         self.get(key).is_some()
     }
 
-    /// Puts an entry in; what its key had before.
+    /// Inserts an entry and returns the key's previous value.
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
-        // What comes behind all others goes into the last page.
+        // A key greater than all others goes into the last page.
         let page = self.page_of(&key).min(self.pages.len().saturating_sub(1));
         let pages = Arc::make_mut(&mut self.pages);
         let Some(entries) = pages.get_mut(page) else {
@@ -81,29 +80,30 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
             return None;
         };
         let entries = Arc::make_mut(entries);
-        let at = match find(entries, &key) {
-            Ok(at) => return Some(std::mem::replace(&mut entries[at].1, value)),
-            Err(at) => at,
+        let index = match find(entries, &key) {
+            Ok(index) => return Some(std::mem::replace(&mut entries[index].1, value)),
+            Err(index) => index,
         };
-        entries.insert(at, (key, value));
+        entries.insert(index, (key, value));
         self.len += 1;
-        if entries.len() > PAGE {
-            // Most keys come in order: then pages stay full.
-            let rest = entries.split_off(if at == PAGE { PAGE } else { PAGE / 2 });
+        if entries.len() > MAX_PAGE_ENTRIES {
+            // Most keys arrive in ascending order. Splitting off only the appended key keeps the pages full.
+            let rest =
+                entries.split_off(if index == MAX_PAGE_ENTRIES { MAX_PAGE_ENTRIES } else { MAX_PAGE_ENTRIES / 2 });
             pages.insert(page + 1, Arc::new(rest));
         }
         None
     }
 
-    /// Takes an entry out; what it had.
+    /// Removes an entry and returns its value.
     pub fn remove<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<V>
     where
         K: Borrow<Q>,
     {
         let page = self.page_of(key);
-        let at = find(self.pages.get(page)?, key).ok()?;
+        let index = find(self.pages.get(page)?, key).ok()?;
         let pages = Arc::make_mut(&mut self.pages);
-        let (_, value) = Arc::make_mut(&mut pages[page]).remove(at);
+        let (_, value) = Arc::make_mut(&mut pages[page]).remove(index);
         if pages[page].is_empty() {
             pages.remove(page);
         }
@@ -111,7 +111,7 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
         Some(value)
     }
 
-    /// The first page that ends with this key or a later one.
+    /// Returns the index of the first page whose last key is at least `key`.
     fn page_of<Q: Ord + ?Sized>(&self, key: &Q) -> usize
     where
         K: Borrow<Q>,
@@ -121,27 +121,27 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
 }
 
 impl<K, V> SharedMap<K, V> {
-    /// How many entries there are.
+    /// Returns the number of entries.
     pub fn len(&self) -> usize {
         self.len
     }
 
-    /// Whether there is none.
+    /// Returns whether the map has no entries.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// Whether one was copied from the other, and neither was changed since.
+    /// Returns whether one map is a clone of the other and neither has been modified since.
     pub fn is_copy_of(&self, other: &SharedMap<K, V>) -> bool {
         Arc::ptr_eq(&self.pages, &other.pages)
     }
 
-    /// The entries, by their keys.
+    /// Iterates over the entries in key order.
     pub fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
         self.pages.iter().flat_map(|page| page.iter().map(|(key, value)| (key, value)))
     }
 
-    /// The keys in their order.
+    /// Iterates over the keys in order.
     pub fn keys(&self) -> impl Iterator<Item = &K> {
         self.iter().map(|(key, _)| key)
     }
@@ -153,28 +153,28 @@ impl<K, V> SharedMap<K, V> {
 }
 
 impl<K: Ord, V: PartialEq> SharedMap<K, V> {
-    /// What is different here from an earlier copy, by keys.
+    /// Returns the entries that differ from those in `before`, in key order.
     pub fn differences<'m>(&'m self, before: &'m SharedMap<K, V>) -> Vec<Difference<'m, K, V>> {
-        let (mut old, mut new) = (Cursor { pages: &before.pages, at: 0 }, Cursor { pages: &self.pages, at: 0 });
-        let mut found = Vec::new();
+        let (mut old, mut new) = (Cursor { pages: &before.pages, index: 0 }, Cursor { pages: &self.pages, index: 0 });
+        let mut diff = Vec::new();
         loop {
             if old.skip_shared(&mut new) {
                 continue;
             }
-            let (was, is) = (old.entry(), new.entry());
-            let order = match (was, is) {
-                (None, None) => return found,
+            let (old_entry, new_entry) = (old.entry(), new.entry());
+            let order = match (old_entry, new_entry) {
+                (None, None) => return diff,
                 (None, Some(_)) => Ordering::Greater,
                 (Some(_), None) => Ordering::Less,
-                (Some((one, _)), Some((other, _))) => one.cmp(other),
+                (Some((old_key, _)), Some((new_key, _))) => old_key.cmp(new_key),
             };
-            let was = was.filter(|_| order.is_le()).inspect(|_| old.advance());
-            let is = is.filter(|_| order.is_ge()).inspect(|_| new.advance());
-            let (before, now) = (was.map(|(_, value)| value), is.map(|(_, value)| value));
-            if let Some((key, _)) = was.or(is)
-                && before != now
+            let old_entry = old_entry.filter(|_| order.is_le()).inspect(|_| old.advance());
+            let new_entry = new_entry.filter(|_| order.is_ge()).inspect(|_| new.advance());
+            let (before, after) = (old_entry.map(|(_, value)| value), new_entry.map(|(_, value)| value));
+            if let Some((key, _)) = old_entry.or(new_entry)
+                && before != after
             {
-                found.push(Difference { key, before, now });
+                diff.push(Difference { key, before, after });
             }
         }
     }
@@ -190,7 +190,7 @@ impl<K: Ord + Clone + Borrow<Q>, V: Clone, Q: Ord + ?Sized> Index<&Q> for Shared
     type Output = V;
 
     fn index(&self, key: &Q) -> &V {
-        self.get(key).expect("whoever indexes a map knows that the key is there")
+        self.get(key).expect("no entry found for key")
     }
 }
 
@@ -220,7 +220,7 @@ impl<K: Ord + Clone, V: Clone> FromIterator<(K, V)> for SharedMap<K, V> {
 
 impl<K: Serialize, V: Serialize> Serialize for SharedMap<K, V> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        // With the length, which a chain of iterators does not know.
+        // Pass the length explicitly, because the flattened iterator has no exact size.
         use serde::ser::SerializeMap;
         let mut map = serializer.serialize_map(Some(self.len))?;
         for (key, value) in self.iter() {
@@ -241,27 +241,27 @@ where
 }
 
 fn find<K: Borrow<Q>, V, Q: Ord + ?Sized>(page: &[(K, V)], key: &Q) -> Result<usize, usize> {
-    page.binary_search_by(|(known, _)| known.borrow().cmp(key))
+    page.binary_search_by(|(candidate, _)| candidate.borrow().cmp(key))
 }
 
 // === impl Cursor ===
 
 impl<'m, K, V> Cursor<'m, K, V> {
     fn entry(&self) -> Option<&'m (K, V)> {
-        self.pages.first().map(|page| &page[self.at])
+        self.pages.first().map(|page| &page[self.index])
     }
 
     fn advance(&mut self) {
-        self.at += 1;
-        if self.pages.first().is_some_and(|page| page.len() == self.at) {
-            (self.pages, self.at) = (&self.pages[1..], 0);
+        self.index += 1;
+        if self.pages.first().is_some_and(|page| page.len() == self.index) {
+            (self.pages, self.index) = (&self.pages[1..], 0);
         }
     }
 
-    /// Goes past a page in both, if both are at the beginning of the same one.
+    /// If both cursors are at the start of the same shared page, skips it and returns `true`.
     fn skip_shared(&mut self, other: &mut Self) -> bool {
         let same = match (self.pages.first(), other.pages.first()) {
-            (Some(one), Some(two)) => self.at == 0 && other.at == 0 && Arc::ptr_eq(one, two),
+            (Some(left), Some(right)) => self.index == 0 && other.index == 0 && Arc::ptr_eq(left, right),
             _ => false,
         };
         if same {
@@ -282,7 +282,7 @@ mod tests {
         Insert(u16, u8),
         Remove(u16),
         Change(u16, u8),
-        /// From here on differences are told from what there is now.
+        /// Takes the snapshot that the final map is diffed against.
         Copy,
     }
 
@@ -300,9 +300,9 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
         #[test]
-        fn it_holds_what_a_tree_holds_and_tells_what_differs_from_a_copy(steps in steps()) {
+        fn contents_and_differences_match_btree_map(steps in steps()) {
             let (mut map, mut tree) = (SharedMap::default(), BTreeMap::new());
-            let (mut copy, mut then) = (map.clone(), tree.clone());
+            let (mut copy, mut tree_copy) = (map.clone(), tree.clone());
             for step in steps {
                 match step {
                     Step::Insert(key, value) => prop_assert_eq!(map.insert(key, value), tree.insert(key, value)),
@@ -314,36 +314,36 @@ mod tests {
                             (*one, *other) = (value, value);
                         }
                     }
-                    Step::Copy => (copy, then) = (map.clone(), tree.clone()),
+                    Step::Copy => (copy, tree_copy) = (map.clone(), tree.clone()),
                 }
             }
             prop_assert_eq!(map.len(), tree.len());
             prop_assert!(map.iter().eq(tree.iter()));
-            prop_assert!(copy.iter().eq(then.iter()), "a copy stays as it is");
+            prop_assert!(copy.iter().eq(tree_copy.iter()), "later writes must not affect a clone");
             prop_assert!((0..900).all(|key| map.get(&key) == tree.get(&key)));
-            prop_assert!(map.pages.iter().all(|page| (1..=PAGE).contains(&page.len())));
-            let keys: std::collections::BTreeSet<_> = tree.keys().chain(then.keys()).collect();
-            let differ: Vec<_> = keys
+            prop_assert!(map.pages.iter().all(|page| (1..=MAX_PAGE_ENTRIES).contains(&page.len())));
+            let keys: std::collections::BTreeSet<_> = tree.keys().chain(tree_copy.keys()).collect();
+            let expected: Vec<_> = keys
                 .into_iter()
-                .map(|key| Difference { key, before: then.get(key), now: tree.get(key) })
-                .filter(|found| found.before != found.now)
+                .map(|key| Difference { key, before: tree_copy.get(key), after: tree.get(key) })
+                .filter(|diff| diff.before != diff.after)
                 .collect();
-            prop_assert_eq!(map.differences(&copy), differ);
-            prop_assert_eq!(map == copy, tree == then);
+            prop_assert_eq!(map.differences(&copy), expected);
+            prop_assert_eq!(map == copy, tree == tree_copy);
         }
     }
 
     #[test]
-    fn it_is_encoded_as_a_tree_is() {
+    fn encodes_like_btree_map() {
         let tree: BTreeMap<u32, String> = (0..300).map(|key| (key, key.to_string())).collect();
         let map: SharedMap<u32, String> = tree.clone().into_iter().collect();
         let encoded = crate::codec::encode(&tree);
         assert_eq!(crate::codec::encode(&map), encoded);
-        assert_eq!(crate::codec::decode::<SharedMap<u32, String>>(&encoded).expect("reads"), map);
+        assert_eq!(crate::codec::decode::<SharedMap<u32, String>>(&encoded).expect("should decode"), map);
     }
 
     #[test]
-    fn a_change_of_thousands_copies_one_page() {
+    fn insert_into_large_map_copies_one_page() {
         let map: SharedMap<u32, u32> = (0..20_000).map(|key| (key, key)).collect();
         let mut next = map.clone();
         next.insert(20_000, 0);

@@ -1,4 +1,4 @@
-//! Suppressions: opt-outs, the entries of live registries.
+//! Suppressions (opt-outs): the entries of a tenant's internal DNC list.
 
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
@@ -7,81 +7,82 @@ use crate::ids::{RequestId, TenantId};
 use crate::scope_name;
 use crate::tenant::TenantOptions;
 
-/// Longest name of a brand or campaign, longest text about a removal, bytes.
-pub const MAX_TEXT: usize = 1_024;
+/// The maximum length of a brand name, a campaign name or a removal's text.
+pub const MAX_TEXT_BYTES: usize = 1_024;
 
 /// The reason of a company's opt-out that blocks a number until a person has reviewed its text reply. It is stored: never change it.
 pub const REVIEW_REASON: &str = "text reply needs review";
 
-/// Most bytes of an entry's details.
-pub const MAX_DETAILS: usize = 32 << 10;
+/// The maximum size of an entry's encoded details.
+pub const MAX_DETAILS_BYTES: usize = 32 << 10;
 
-/// What an entry takes in a log besides its texts, bytes.
-pub const FIXED_BYTES: usize = 256;
+/// The size budgeted for an entry in the Raft log, excluding its variable-length fields.
+pub const ENTRY_OVERHEAD_BYTES: usize = 256;
 
 /// One opt-out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Suppression {
-    /// Names it: the id of the request that made it.
+    /// The opt-out's ID, which is the ID of the request that created it.
     pub id: RequestId,
-    /// Whose it is: no other tenant is answered from it or sees it.
+    /// The owning tenant. The opt-out is invisible to other tenants and does not affect their checks.
     pub tenant: TenantId,
-    /// For which calls it holds.
+    /// The calls that the opt-out applies to.
     pub scope: Scope,
-    /// Who asked for it.
+    /// Who requested the opt-out.
     pub origin: Origin,
-    /// When it was added, milliseconds since 1970.
+    /// When the opt-out was added, in Unix milliseconds.
     pub added_ms: u64,
-    /// When the person asked, if that was before it was added, in milliseconds since 1970. Stored from feature level 5.
+    /// When the consumer made the request, if that was before it was added, in Unix milliseconds. Stored from feature
+    /// level 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requested_ms: Option<u64>,
-    /// When it ends, milliseconds since 1970; it does not end by itself if there is none.
+    /// When the opt-out expires, in Unix milliseconds. `None` means never.
     pub expires_ms: Option<u64>,
-    /// When somebody last made sure that it still holds, milliseconds since 1970.
+    /// When the opt-out was last confirmed to be still valid, in Unix milliseconds.
     pub verified_ms: u64,
-    /// What people said of it: a Protobuf message, `SuppressionDetails`. Nodes keep these bytes as they came, so that two
-    /// releases never store different ones, whatever fields each of them knows.
+    /// An encoded `SuppressionDetails` Protobuf message. Nodes store the bytes verbatim, so that replicas on different
+    /// releases stay identical even if they know different fields.
     #[serde(with = "serde_bytes")]
     pub details: Vec<u8>,
 }
 
-/// For which calls of its tenant a suppression holds.
+/// Which of a tenant's calls a suppression applies to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Scope {
-    /// All of them.
+    /// All calls.
     Tenant,
-    /// Those for this brand.
+    /// Calls for this brand.
     Brand(String),
-    /// Those of this campaign.
+    /// Calls in this campaign.
     Campaign(String),
 }
 
-/// Who asked for a suppression.
+/// Who requested a suppression.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Origin {
-    /// The person called.
+    /// The called party.
     Consumer,
     /// The company itself.
     Company,
 }
 
-/// How an entry was removed; kept with what it was.
+/// The record of an opt-out's or exemption's removal, stored with the removed entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Removal {
-    /// The request that removed it; none if it ended by itself.
+    /// The request that removed the entry, or `None` if it was removed automatically.
     pub request: Option<RequestId>,
-    /// Why.
+    /// Why the entry was removed.
     pub reason: String,
-    /// Who.
+    /// Who removed the entry.
     pub removed_by: String,
-    /// When, milliseconds since 1970.
+    /// The removal time, in Unix milliseconds.
     pub removed_ms: u64,
 }
 
 // === impl Suppression ===
 
 impl Suppression {
-    /// An opt-out for all calls of a tenant that does not end by itself, with nothing more said.
+    /// Creates a permanent, tenant-wide opt-out with no details.
     pub fn new(id: RequestId, tenant: TenantId, origin: Origin, added_ms: u64) -> Suppression {
         Suppression {
             id,
@@ -96,27 +97,28 @@ impl Suppression {
         }
     }
 
-    /// The day of the request, or else the day on which it was added, as [`latest_day`] counts.
+    /// Returns the [`latest_day`] of the request time, or else of the time the opt-out was added.
     pub fn day(&self) -> Date {
         latest_day(self.requested_ms.unwrap_or(self.added_ms))
     }
 
-    /// Whether it ends an existing exemption that dates from this day. An old request does not end a later relationship.
-    pub fn ends_exemption_of(&self, since: Date) -> bool {
-        self.origin.ends_exemptions() && (self.requested_ms.is_none() || since <= self.day())
+    /// Returns whether this opt-out revokes an existing exemption dated `since`. A backdated request does not revoke a
+    /// later relationship.
+    pub fn revokes_exemption_dated(&self, since: Date) -> bool {
+        self.origin.revokes_exemptions() && (self.requested_ms.is_none() || since <= self.day())
     }
 
-    /// How many bytes it takes in logs and messages, at most.
+    /// Returns an upper bound on the encoded size in log entries and messages.
     pub fn size(&self) -> usize {
         let scope = match &self.scope {
             Scope::Tenant => 0,
             Scope::Brand(name) | Scope::Campaign(name) => name.len(),
         };
-        FIXED_BYTES + scope + self.details.len()
+        ENTRY_OVERHEAD_BYTES + scope + self.details.len()
     }
 
-    /// Whether both have all but their ids in common.
-    pub fn is_like(&self, other: &Suppression) -> bool {
+    /// Returns whether all fields except `id` are equal.
+    pub fn eq_ignoring_id(&self, other: &Suppression) -> bool {
         let Suppression { id: _, tenant, scope, origin, added_ms, requested_ms, expires_ms, verified_ms, details } =
             self;
         *tenant == other.tenant
@@ -130,8 +132,8 @@ impl Suppression {
     }
 }
 
-/// The day that it was at this time, milliseconds since 1970, where it is latest. Nobody says in which time zone a day
-/// of a purchase is meant, so one up to this day may have been before.
+/// Returns the date at `ms` (Unix milliseconds) in the furthest-ahead time zone, UTC+14. Purchase dates have no time
+/// zone, so a purchase dated up to this day may have happened before `ms`.
 pub fn latest_day(ms: u64) -> Date {
     let time = i64::try_from(ms).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
     time.map_or(Date::MAX, |time| jiff::tz::offset(14).to_datetime(time).date())
@@ -140,9 +142,9 @@ pub fn latest_day(ms: u64) -> Date {
 // === impl Removal ===
 
 impl Removal {
-    /// The last day on which a person ended it, as [`latest_day`] counts; none if it ended by itself, or with the file
-    /// that it came from.
-    pub fn day_by_hand(&self) -> Option<Date> {
+    /// Returns the [`latest_day`] of a manual removal, or `None` if the entry expired or was removed along with the
+    /// file that it was imported from.
+    pub fn manual_removal_day(&self) -> Option<Date> {
         self.request.map(|_| latest_day(self.removed_ms))
     }
 }
@@ -151,7 +153,7 @@ impl Removal {
 
 impl Scope {
     /// Whether an opt-out of this scope applies to a call, for a tenant that has declared no names.
-    pub fn holds_for(&self, brand: Option<&str>, campaign: Option<&str>) -> bool {
+    pub fn applies_to(&self, brand: Option<&str>, campaign: Option<&str>) -> bool {
         TenantOptions::default().applies(self, Origin::Company, brand, campaign)
     }
 
@@ -170,7 +172,7 @@ impl Scope {
 // === impl Origin ===
 
 impl Origin {
-    /// The word for it in requests and answers.
+    /// Returns the name used in the API.
     pub fn as_str(self) -> &'static str {
         match self {
             Origin::Consumer => "consumer",
@@ -178,10 +180,11 @@ impl Origin {
         }
     }
 
-    /// Whether it ends the tenant's exemptions for the number. A person's own request does, whatever brand or campaign
-    /// it names: it ends the relationship that they rest on (47 CFR 64.1200(f)(5)(i)). What the company enters for
-    /// reasons of its own says nothing about that; it lists the number while it stands.
-    pub fn ends_exemptions(self) -> bool {
+    /// Returns whether an opt-out of this origin revokes the tenant's exemptions for the number. A consumer's request
+    /// does, whatever brand or campaign it names, because it terminates the underlying business relationship (47 CFR
+    /// 64.1200(f)(5)(i)). A company's own entry does not affect the relationship, and only blocks the number while it
+    /// is active.
+    pub fn revokes_exemptions(self) -> bool {
         self == Origin::Consumer
     }
 }
@@ -194,55 +197,55 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_name_is_the_same_in_other_letters_and_with_other_spaces(
+        fn scope_names_ignore_case_and_whitespace(
             name in "[a-zA-Z0-9éßΣςıİЖж東.,&-]{0,12}",
             space in "[ \t\u{a0}\u{200b}]{0,3}",
-            at in 0usize..12,
+            split_index in 0usize..12,
         ) {
-            let cut = name.char_indices().nth(at).map_or(name.len(), |(cut, _)| cut);
+            let cut = name.char_indices().nth(split_index).map_or(name.len(), |(cut, _)| cut);
             let other = format!("{space}{}{space}{}", name[..cut].to_uppercase(), name[cut..].to_lowercase());
-            for of in [Scope::Brand, Scope::Campaign] {
-                let (one, other) = (of(name.clone()), of(other.clone()));
-                // Final sigma is a matter of the word, not of the letter, for `str::to_lowercase`: up again it is the
-                // same.
+            for make_scope in [Scope::Brand, Scope::Campaign] {
+                let (one, other) = (make_scope(name.clone()), make_scope(other.clone()));
+                // `str::to_lowercase` picks the final sigma by its position in the word, but both forms have the same
+                // uppercase.
                 prop_assert!(one.is_same(&other), "{:?} {:?}", one, other);
                 prop_assert!(!one.is_same(&Scope::Tenant));
             }
-            prop_assert!(Scope::Brand(name.clone()).holds_for(Some(&other), None));
-            prop_assert!(Scope::Campaign(other).holds_for(None, Some(&name)));
+            prop_assert!(Scope::Brand(name.clone()).applies_to(Some(&other), None));
+            prop_assert!(Scope::Campaign(other).applies_to(None, Some(&name)));
         }
     }
 
     #[test]
-    fn other_names_stay_others_and_a_name_without_a_letter_is_any() {
+    fn different_names_do_not_match_and_blank_name_matches_any() {
         let brand = Scope::Brand("Acme Inc".into());
-        assert!(brand.holds_for(Some("ACME  inc "), None));
-        assert!(!brand.holds_for(Some("acme incs"), None));
+        assert!(brand.applies_to(Some("ACME  inc "), None));
+        assert!(!brand.applies_to(Some("acme incs"), None));
         assert!(!brand.is_same(&Scope::Campaign("Acme Inc".into())));
-        assert!(brand.holds_for(Some(" \u{200b}"), None));
-        assert!(Scope::Brand("\u{feff}".into()).holds_for(Some("acme"), None));
+        assert!(brand.applies_to(Some(" \u{200b}"), None));
+        assert!(Scope::Brand("\u{feff}".into()).applies_to(Some("acme"), None));
     }
 
     #[test]
-    fn the_day_of_an_entry_is_the_latest_that_it_was_anywhere() {
+    fn day_uses_the_furthest_ahead_time_zone() {
         let day = |ms| Suppression::new(RequestId(1), TenantId(1), Origin::Consumer, ms).day().to_string();
-        let ten = 10 * 3_600_000;
+        let ten_hours = 10 * 3_600_000;
         assert_eq!(
-            (day(0).as_str(), day(ten - 1).as_str(), day(ten).as_str()),
+            (day(0).as_str(), day(ten_hours - 1).as_str(), day(ten_hours).as_str()),
             ("1970-01-01", "1970-01-01", "1970-01-02")
         );
         assert_eq!(day(u64::MAX), "9999-12-31");
     }
 
     #[test]
-    fn a_call_that_does_not_say_its_brand_is_suppressed_by_any() {
+    fn call_without_brand_matches_any_brand_scope() {
         let brand = Scope::Brand("acme".into());
-        assert!(brand.holds_for(None, None));
-        assert!(brand.holds_for(Some("acme"), Some("spring")));
-        assert!(!brand.holds_for(Some("other"), None));
+        assert!(brand.applies_to(None, None));
+        assert!(brand.applies_to(Some("acme"), Some("spring")));
+        assert!(!brand.applies_to(Some("other"), None));
         let campaign = Scope::Campaign("spring".into());
-        assert!(campaign.holds_for(Some("acme"), None));
-        assert!(!campaign.holds_for(None, Some("autumn")));
-        assert!(Scope::Tenant.holds_for(Some("other"), Some("autumn")));
+        assert!(campaign.applies_to(Some("acme"), None));
+        assert!(!campaign.applies_to(None, Some("autumn")));
+        assert!(Scope::Tenant.applies_to(Some("other"), Some("autumn")));
     }
 }

@@ -1,6 +1,7 @@
-//! Tenants: who asks, which lists they hold, and which lists must cover a number before it is CLEAR for them.
+//! Tenants: the companies that check numbers, the lists that they subscribe to, and the lists that must cover a number
+//! before it is CLEAR for them.
 
-mod all;
+mod collection;
 mod options;
 mod patch;
 
@@ -8,98 +9,99 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-pub use self::all::Tenants;
+pub use self::collection::Tenants;
 pub use self::options::{ExemptionSource, TenantOptions};
 pub use self::patch::SettingsPatch;
 use crate::area::Area;
-use crate::audit::Policy;
-use crate::gate::Stage;
+use crate::audit::TenantAuditPolicy;
+use crate::gate::RolloutStage;
 use crate::ids::{RegistryId, TenantId};
 use crate::registry::Registry;
 use crate::webhook::Webhook;
 
-/// The tenant that is meant where none is named. It exists from the founding on.
+/// The tenant used when a request names none. It is created at cluster bootstrap.
 pub const DEFAULT_TENANT: &str = "default";
 
-/// Its number.
+/// The ID of [`DEFAULT_TENANT`].
 pub const DEFAULT_TENANT_ID: TenantId = TenantId(1);
 
-/// One tenant, as the catalog has it.
+/// A tenant's record in the catalog.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tenant {
-    /// Its number, which its suppressions and exemptions carry.
+    /// The ID that suppressions and exemptions refer to.
     pub id: TenantId,
-    /// Its name, unique in the cluster.
+    /// The name, unique in the cluster.
     pub name: String,
-    /// What can be changed.
-    pub terms: Terms,
-    /// Counts the changes: an update names the edition that it was made from.
+    /// The tenant's list subscriptions and coverage requirements.
+    pub terms: ListTerms,
+    /// The resource version. An update specifies the edition that it is based on, to detect lost updates.
     pub edition: u64,
-    /// How its records in the audit log are made and kept.
-    #[serde(default, skip_serializing_if = "Policy::is_default")]
-    pub audit: Policy,
-    /// The registries that the gate does not simply enforce for it.
+    /// How the tenant's audit records are written and retained.
+    #[serde(default, skip_serializing_if = "TenantAuditPolicy::is_default")]
+    pub audit: TenantAuditPolicy,
+    /// The rollout stage of each registry that the call gate does not fully enforce for this tenant.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub rollout: BTreeMap<RegistryId, Stage>,
-    /// Its webhooks, by name.
+    pub rollout: BTreeMap<RegistryId, RolloutStage>,
+    /// The tenant's webhooks, by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub webhooks: BTreeMap<String, Webhook>,
-    /// Its other settings.
+    /// All other settings.
     #[serde(default, skip_serializing_if = "TenantOptions::is_default")]
     pub options: TenantOptions,
 }
 
-/// What a tenant holds and what it requires.
+/// A tenant's list subscriptions and coverage requirements.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Terms {
-    /// The shared registries whose lists it may be answered from. Those that it owns it holds anyway.
-    pub holds: Holds,
-    /// What must cover a number before it can be CLEAR.
-    pub requires: Requires,
+pub struct ListTerms {
+    /// The shared registries that the tenant's checks may use. Its own registries are always used.
+    #[serde(rename = "holds")]
+    pub subscriptions: Subscriptions,
+    /// The lists that must cover a number before it can be CLEAR.
+    pub requires: RequiredCoverage,
 }
 
-/// The shared registries that a tenant holds.
+/// The shared registries that a tenant subscribes to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Holds {
-    /// All there are, for all areas.
+pub enum Subscriptions {
+    /// Every shared registry, for all areas.
     Everything,
-    /// These, each for some areas: the FTC sells its list by area code.
+    /// Specific registries, each for a set of areas, because the FTC sells its list by area code.
     These(BTreeMap<RegistryId, AreaSet>),
 }
 
-/// Some areas, or all.
+/// A set of area codes and country codes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AreaSet {
-    /// All there are.
+    /// Every area.
     All,
-    /// These.
+    /// Only the listed areas.
     These(BTreeSet<Area>),
 }
 
-/// What must cover a number before it can be CLEAR.
+/// The lists that must cover a number before it can be CLEAR.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Requires {
-    /// A federal registry, whichever covers the number.
+pub struct RequiredCoverage {
+    /// Whether at least one federal registry must cover the number.
     pub federal: bool,
-    /// These registries, each for numbers in some areas.
+    /// Specific registries, each required for numbers in the given areas.
     pub registries: BTreeMap<RegistryId, AreaSet>,
 }
 
 // === impl Tenant ===
 
 impl Tenant {
-    /// One that was just made.
-    pub fn new(id: TenantId, name: &str, terms: Terms) -> Tenant {
+    /// Creates a tenant at edition 1 with default settings.
+    pub fn new(id: TenantId, name: &str, terms: ListTerms) -> Tenant {
         let (audit, rollout, webhooks, options) = Default::default();
         Tenant { id, name: name.into(), terms, edition: 1, audit, rollout, webhooks, options }
     }
 
-    /// Whether it owns a registry, or is subscribed to any part of it.
+    /// Returns whether the tenant owns a registry or subscribes to any part of it.
     pub fn uses(&self, registry: RegistryId, owner: Option<TenantId>) -> bool {
-        match (owner, &self.terms.holds) {
+        match (owner, &self.terms.subscriptions) {
             (Some(owner), _) => owner == self.id,
-            (None, Holds::Everything) => true,
-            (None, Holds::These(held)) => held.contains_key(&registry),
+            (None, Subscriptions::Everything) => true,
+            (None, Subscriptions::These(registries)) => registries.contains_key(&registry),
         }
     }
 
@@ -108,55 +110,55 @@ impl Tenant {
         registry.kind.needs_decision()
             && registry.owner.is_none()
             && !registry.retired
-            && !self.terms.holds_all_of(registry.id)
+            && !self.terms.is_fully_subscribed(registry.id)
             && !self.options.declines.contains(&registry.id)
     }
 }
 
-// === impl Terms ===
+// === impl ListTerms ===
 
-impl Terms {
-    /// The terms of the default tenant: it holds everything, and requires a federal registry.
-    pub fn everything() -> Terms {
-        Terms { holds: Holds::Everything, requires: Requires::default() }
+impl ListTerms {
+    /// Returns the default tenant's terms: subscribed to every registry, and requiring federal coverage.
+    pub fn everything() -> ListTerms {
+        ListTerms { subscriptions: Subscriptions::Everything, requires: RequiredCoverage::default() }
     }
 
     /// Whether the subscription to a shared registry includes all area codes.
-    pub fn holds_all_of(&self, registry: RegistryId) -> bool {
-        match &self.holds {
-            Holds::Everything => true,
-            Holds::These(registries) => registries.get(&registry) == Some(&AreaSet::All),
+    pub fn is_fully_subscribed(&self, registry: RegistryId) -> bool {
+        match &self.subscriptions {
+            Subscriptions::Everything => true,
+            Subscriptions::These(registries) => registries.get(&registry) == Some(&AreaSet::All),
         }
     }
 
-    /// Whether lists of this shared registry may answer for numbers in this area.
-    pub fn holds(&self, registry: RegistryId, area: Area) -> bool {
-        match &self.holds {
-            Holds::Everything => true,
-            Holds::These(registries) => registries.get(&registry).is_some_and(|areas| areas.contains(area)),
+    /// Returns whether the subscription to a shared registry includes `area`.
+    pub fn is_subscribed(&self, registry: RegistryId, area: Area) -> bool {
+        match &self.subscriptions {
+            Subscriptions::Everything => true,
+            Subscriptions::These(registries) => registries.get(&registry).is_some_and(|areas| areas.contains(area)),
         }
     }
 }
 
-impl Default for Terms {
-    /// Holds nothing yet: what a tenant may be answered from is said one by one.
+impl Default for ListTerms {
+    /// No subscriptions: each one must be granted explicitly.
     fn default() -> Self {
-        Terms { holds: Holds::These(BTreeMap::new()), requires: Requires::default() }
+        ListTerms { subscriptions: Subscriptions::These(BTreeMap::new()), requires: RequiredCoverage::default() }
     }
 }
 
-// === impl Requires ===
+// === impl RequiredCoverage ===
 
-impl Default for Requires {
+impl Default for RequiredCoverage {
     fn default() -> Self {
-        Requires { federal: true, registries: BTreeMap::new() }
+        RequiredCoverage { federal: true, registries: BTreeMap::new() }
     }
 }
 
 // === impl AreaSet ===
 
 impl AreaSet {
-    /// Whether the area is one of them.
+    /// Returns whether `area` is in the set.
     pub fn contains(&self, area: Area) -> bool {
         match self {
             AreaSet::All => true,
@@ -170,22 +172,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_new_tenant_holds_nothing_and_requires_a_federal_registry() {
-        let terms = Terms::default();
+    fn new_tenant_has_no_subscriptions_and_requires_federal() {
+        let terms = ListTerms::default();
         let area: Area = "201".parse().expect("an area");
-        assert!(!terms.holds(RegistryId(1), area));
+        assert!(!terms.is_subscribed(RegistryId(1), area));
         assert!(terms.requires.federal);
-        assert!(Terms::everything().holds(RegistryId(1), area));
+        assert!(ListTerms::everything().is_subscribed(RegistryId(1), area));
     }
 
     #[test]
-    fn a_list_is_held_for_the_areas_that_were_paid_for() {
-        let (mine, other): (Area, Area) = ("201".parse().expect("an area"), "202".parse().expect("an area"));
-        let areas = AreaSet::These(BTreeSet::from([mine]));
-        let holds = Holds::These(BTreeMap::from([(RegistryId(1), areas)]));
-        let terms = Terms { holds, requires: Requires::default() };
-        assert!(terms.holds(RegistryId(1), mine));
-        assert!(!terms.holds(RegistryId(1), other));
-        assert!(!terms.holds(RegistryId(2), mine));
+    fn subscription_is_limited_to_its_areas() {
+        let (subscribed, other): (Area, Area) = ("201".parse().expect("an area"), "202".parse().expect("an area"));
+        let areas = AreaSet::These(BTreeSet::from([subscribed]));
+        let subscriptions = Subscriptions::These(BTreeMap::from([(RegistryId(1), areas)]));
+        let terms = ListTerms { subscriptions, requires: RequiredCoverage::default() };
+        assert!(terms.is_subscribed(RegistryId(1), subscribed));
+        assert!(!terms.is_subscribed(RegistryId(1), other));
+        assert!(!terms.is_subscribed(RegistryId(2), subscribed));
     }
 }

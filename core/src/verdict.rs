@@ -1,9 +1,8 @@
-//! The verdict: from what the replicas found and what the catalog says, may this tenant call this number?
+//! Decides whether a tenant may call a number, from the replicas' lookup results and the catalog.
 //!
-//! A number is CLEAR only if nothing that the tenant may be answered from lists it (no suppression of
-//! its own, no rule, no list that it holds), or an exemption lifts what does; and if every list that
-//! must cover the number does so and is not too old. When that cannot be known it is UNKNOWN; and
-//! LISTED wins over both.
+//! A number is LISTED if it matches one of the tenant's suppressions (opt-outs), a rule, or a list that the tenant
+//! uses, unless an exemption overrides that listing. Otherwise it is CLEAR only if every list that must cover the
+//! number does so and is current. If that cannot be established, it is UNKNOWN.
 
 mod missing;
 
@@ -14,9 +13,9 @@ use dnc_diagnostic::Diagnostic;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
-use self::missing::Search;
-pub use self::missing::{Fault, Missing};
-use crate::exemption::{Exemption, Ground};
+use self::missing::CoverageCheck;
+pub use self::missing::{ListFault, MissingList};
+use crate::exemption::{Basis, Exemption};
 use crate::ids::{RegistryId, RequestId, TenantId, VersionId};
 use crate::number::PhoneNumber;
 use crate::policy::{Consent, LineType, Mode};
@@ -25,30 +24,30 @@ use crate::suppression::{Origin, Scope, Suppression};
 use crate::tenant::Tenant;
 use crate::view::{View, ViewRegistry};
 
-const OTHER_CAMPAIGN: &str = "the consumer opted out of another campaign. For marketing, FCC rules apply that opt-out to all campaigns: \
+const OTHER_CAMPAIGN_NOTE: &str = "the consumer opted out of another campaign. For marketing, FCC rules apply that opt-out to all campaigns: \
     see the tenant setting opt_outs_across_campaigns";
 
-/// The answer to a check. Only `Clear` may be called.
+/// The result of a check. Only a `Clear` number may be called.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Verdict {
-    /// No registry lists the number, and what must cover it does.
+    /// No listing applies, and every required list covers the number.
     Clear,
-    /// A registry lists it.
+    /// An opt-out, a rule or a list blocks the number.
     Listed,
-    /// It cannot be known.
+    /// The call cannot be confirmed as allowed.
     Unknown(Cause),
 }
 
 /// Why a verdict is UNKNOWN.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Cause {
-    /// A list that must cover the number's area does not, or the tenant does not hold it.
+    /// A required list does not cover the number's area, or the tenant is not subscribed to it.
     NotCovered,
-    /// A list that covers it is older than it may be at the time of a call.
+    /// A list that covers the number is past its maximum age.
     Stale,
-    /// Too few replicas answered.
+    /// Too few replicas responded.
     Unavailable,
-    /// The cluster was restored from a backup, and nobody has confirmed that later opt-outs are there.
+    /// The cluster was restored from a backup, and no operator has confirmed that later opt-outs were re-entered.
     Restored,
     /// The lists allow the call, but the enforced calling hours do not.
     OutsideHours,
@@ -56,16 +55,16 @@ pub enum Cause {
     NoConsent,
 }
 
-/// Why a number is LISTED. The order is the order in which reasons are given.
+/// Why a number is LISTED. Results report reasons in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Reason {
-    /// The person asked not to be called.
+    /// The consumer requested not to be called.
     ConsumerOptOut,
-    /// The company entered it.
+    /// The company added the number to its internal DNC list.
     InternalSuppression,
     /// A litigation list.
     LitigationList,
-    /// A rule matches it.
+    /// A rule matches the number.
     MatchedSuppressionRule,
     /// A state's registry.
     StateDncRegistry,
@@ -77,39 +76,40 @@ pub enum Reason {
     PartnerList,
 }
 
-/// What speaks for a verdict.
+/// A list, opt-out or rule that a verdict is based on.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Evidence {
     /// The registry's name; empty for a rule.
     pub registry: String,
-    /// Whether it lists the number.
+    /// Whether this source lists the number.
     pub listed: bool,
-    /// Its version that was asked; none for a live registry.
+    /// The list version that was checked. `None` for an opt-out or a rule.
     pub version: Option<VersionId>,
-    /// Where the version's part for the number's area comes from; none for a live registry.
+    /// The file that the version's data for the number's area came from. `None` for an opt-out or a rule.
     pub source: Option<Source>,
-    /// The entry of a live registry.
+    /// The ID of the matching opt-out.
     pub suppression: Option<RequestId>,
-    /// The rule, with its description.
+    /// The ID and description of the matching rule.
     pub rule: Option<(RequestId, String)>,
-    /// Whether an exemption lifts it.
-    pub lifted: bool,
+    /// Whether an exemption overrides this listing.
+    pub overridden: bool,
 }
 
 /// A verdict with its reasons and evidence.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Judgement {
-    /// The answer.
+pub struct Evaluation {
+    /// Whether the number may be called.
     pub verdict: Verdict,
-    /// Why it is listed; no reason twice, in their fixed order.
+    /// Why the number is LISTED, sorted and without duplicates.
     pub reasons: Vec<Reason>,
-    /// What speaks for it: what lists it, lifted or not; where nothing does, the lists that were asked.
+    /// Every listing of the number, overridden or not. Unless the verdict is LISTED, also the other lists that were
+    /// checked.
     pub evidence: Vec<Evidence>,
-    /// The exemption that lifts what lists it.
-    pub exemption: Option<(RequestId, Ground)>,
-    /// The lists that keep it from being CLEAR: they must cover it and do not, or are too old.
-    pub missing: Vec<Missing>,
-    /// What the verdict depends on that a client might not expect, such as a waiver.
+    /// The ID and basis of the first exemption that overrides a listing.
+    pub exemption: Option<(RequestId, Basis)>,
+    /// The required lists that prevent CLEAR because they do not cover the number or are too old.
+    pub missing: Vec<MissingList>,
+    /// Circumstances behind the verdict that a client might not expect, such as a waiver.
     pub notes: Vec<Diagnostic>,
     /// For CLEAR: when the first list or exemption that it relies on expires, in milliseconds since 1970.
     pub valid_until_ms: Option<u64>,
@@ -119,93 +119,97 @@ pub struct Judgement {
     pub line_type: LineType,
 }
 
-/// Who asks, and about which call.
+/// The tenant, brand and campaign that a check is made for.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct CallScope {
     /// The tenant.
     pub tenant: TenantId,
-    /// For which brand the call is, if that is known.
+    /// The call's brand, if known.
     pub brand: Option<String>,
-    /// Of which campaign it is, if that is known.
+    /// The call's campaign, if known.
     pub campaign: Option<String>,
 }
 
 /// The time of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Now {
-    /// The UTC date: the clock for the age of lists and of business relationships.
+pub struct CheckTime {
+    /// The UTC date, which determines the age of lists and business relationships.
     pub today: Date,
     /// Milliseconds since 1970.
     pub ms: u64,
 }
 
-/// What the replicas found for one number.
+/// The replicas' lookup results for one number.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Findings {
-    /// Bulk registries whose version in the view lists it.
-    pub bulk: Vec<RegistryId>,
-    /// Entries of live registries, of all tenants.
-    pub live: Vec<LiveFinding>,
-    /// Exemptions that every counted answer shows, of all tenants.
+    /// The imported lists whose active version contains the number.
+    pub lists: Vec<RegistryId>,
+    /// The number's opt-outs, for all tenants.
+    pub opt_outs: Vec<OptOutFinding>,
+    /// The exemptions, for all tenants, that appear in every replica response that was used.
     pub exemptions: Vec<Exemption>,
 }
 
-/// As much of a suppression as judges a check.
+/// The fields of a suppression that are needed to evaluate a check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LiveFinding {
-    /// The registry that it is in.
+pub struct OptOutFinding {
+    /// The internal registry that contains the opt-out.
     pub registry: RegistryId,
-    /// The entry.
+    /// The opt-out's ID.
     pub id: RequestId,
-    /// Whose it is.
+    /// The owning tenant.
     pub tenant: TenantId,
-    /// For which calls it holds.
+    /// The calls that the opt-out applies to.
     pub scope: Scope,
-    /// Who asked for it.
+    /// Who requested the opt-out.
     pub origin: Origin,
 }
 
-/// Judges one number for one asker.
-pub fn judge(number: PhoneNumber, findings: &Findings, view: &View, asker: &CallScope, now: Now) -> Judgement {
-    let Some(tenant) = view.tenant(asker.tenant).filter(|tenant| tenant.options.suspended.is_none()) else {
+/// Computes the verdict for one number and one call.
+pub fn evaluate(number: PhoneNumber, findings: &Findings, view: &View, call: &CallScope, now: CheckTime) -> Evaluation {
+    let Some(tenant) = view.tenant(call.tenant).filter(|tenant| tenant.options.suspended.is_none()) else {
         // Nothing is CLEAR for a tenant that this view does not know, or that is suspended.
-        return Judgement::unknown(Cause::NotCovered);
+        return Evaluation::unknown(Cause::NotCovered);
     };
     let (mut missing, mut notes) = (Vec::new(), Vec::new());
-    let mut listings = own_listings(findings, view, tenant, asker);
-    listings.extend(rule_listings(number, view, asker));
-    for id in &findings.bulk {
+    let mut listings = opt_out_listings(findings, view, tenant, call);
+    listings.extend(rule_listings(number, view, call));
+    for id in &findings.lists {
         match view.registry(*id) {
-            Some(registry) if registry.answers(tenant, number) => {
-                listings.extend(reason_of(registry.kind).map(|reason| (reason, bulk_evidence(registry, number, true))));
+            Some(registry) if registry.applies_to(tenant, number) => {
+                listings.extend(reason_of(registry.kind).map(|reason| (reason, list_evidence(registry, number, true))));
             }
-            Some(registry) if registry.is_undecided_by(tenant) => missing.push(Missing {
+            Some(registry) if registry.is_undecided_by(tenant) => missing.push(MissingList {
                 registry: Some(registry.name.clone()),
                 kind: registry.kind,
-                fault: Fault::Undecided,
+                fault: ListFault::Undecided,
                 required: false,
             }),
-            // A list that the tenant does without.
+            // The tenant does not use this list.
             Some(_) => {}
-            // None that this view asked for; if one comes all the same, it lists: the safe side.
+            // Only registries in the view are queried. If an unknown one appears anyway, fail safe and treat it as a
+            // listing.
             None => {
-                let evidence = Evidence { listed: true, ..Evidence::of(format!("registry {id}")) };
+                let evidence = Evidence { listed: true, ..Evidence::new(format!("registry {id}")) };
                 listings.push((Reason::PartnerList, evidence));
             }
         }
     }
-    let applies =
-        |it: &&Exemption| it.tenant == tenant.id && !it.has_expired(now.ms) && it.is_for(asker.brand.as_deref());
+    let applies = |exemption: &&Exemption| {
+        exemption.tenant == tenant.id
+            && !exemption.has_expired(now.ms)
+            && exemption.applies_to_brand(call.brand.as_deref())
+    };
     let exemptions: Vec<&Exemption> = findings.exemptions.iter().filter(applies).collect();
-    let (exemption, exempt_until_ms) = lift(&mut listings, &exemptions, view, tenant, now, &mut notes);
+    let (exemption, exempt_until_ms) = apply_exemptions(&mut listings, &exemptions, view, tenant, now, &mut notes);
     let (consent, consent_until_ms) = consent(&exemptions, tenant, now);
-    let (line_type, landline_days) = LineType::of(number, &findings.bulk, view, tenant, now.today);
+    let (line_type, landline_days) = LineType::for_number(number, &findings.lists, view, tenant, now.today);
     listings.sort_by_key(|(reason, _)| *reason);
-    let mut reasons: Vec<Reason> = listings.iter().filter(|(_, e)| !e.lifted).map(|(reason, _)| *reason).collect();
+    let mut reasons: Vec<Reason> = listings.iter().filter(|(_, e)| !e.overridden).map(|(reason, _)| *reason).collect();
     reasons.dedup();
     let mut evidence: Vec<Evidence> = listings.into_iter().map(|(_, evidence)| evidence).collect();
     if !reasons.is_empty() {
-        return Judgement {
+        return Evaluation {
             verdict: Verdict::Listed,
             reasons,
             evidence,
@@ -217,119 +221,126 @@ pub fn judge(number: PhoneNumber, findings: &Findings, view: &View, asker: &Call
             line_type,
         };
     }
-    let mut search = Search::new(view, tenant, number, now.today);
+    let mut coverage = CoverageCheck::new(view, tenant, number, now.today);
     for registry in
-        view.registries.iter().filter(|registry| !registry.kind.is_line_type() && registry.answers(tenant, number))
+        view.registries.iter().filter(|registry| !registry.kind.is_line_type() && registry.applies_to(tenant, number))
     {
-        // Evidence is every list that was asked, also one of which "everything" was said, and that speaks for less.
-        if registry.told(number).is_some() && !evidence.iter().any(|e| e.registry == registry.name) {
-            evidence.push(bulk_evidence(registry, number, false));
+        // Every checked list is evidence, including one that was declared to cover everything but effectively covers
+        // less.
+        if registry.declared_source(number).is_some() && !evidence.iter().any(|e| e.registry == registry.name) {
+            evidence.push(list_evidence(registry, number, false));
         }
-        search.note(registry);
+        coverage.visit(registry);
     }
     for registry in
         view.registries.iter().filter(|registry| registry.active.is_none() && registry.is_undecided_by(tenant))
     {
-        search.note_undecided(registry);
+        coverage.visit_undecided(registry);
     }
-    let end_of = |days_left: Option<i64>| days_left.map(|days| now.midnight_ms(days + 1));
-    let mut valid_until_ms = earlier(end_of(search.days_left), exempt_until_ms);
+    let expiry_ms = |days_remaining: Option<i64>| days_remaining.map(|days| now.midnight_ms(days + 1));
+    let mut valid_until_ms = earlier(expiry_ms(coverage.days_remaining), exempt_until_ms);
     if tenant.options.policies.consent == Mode::Enforce {
-        valid_until_ms = earlier(valid_until_ms, earlier(consent_until_ms, end_of(landline_days)));
+        valid_until_ms = earlier(valid_until_ms, earlier(consent_until_ms, expiry_ms(landline_days)));
     }
-    let (mut lacking, waivers) = search.finish();
-    lacking.retain(|list| missing.iter().all(|known| known.registry != list.registry));
-    missing.extend(lacking);
-    let verdict =
-        match missing.iter().any(|missing| !matches!(missing.fault, Fault::Stale { .. } | Fault::Future { .. })) {
-            true => Verdict::Unknown(Cause::NotCovered),
-            false if !missing.is_empty() => Verdict::Unknown(Cause::Stale),
-            false if view.unconfirmed => Verdict::Unknown(Cause::Restored),
-            false => Verdict::Clear,
-        };
+    let (mut uncovered, waivers) = coverage.finish();
+    uncovered.retain(|list| missing.iter().all(|existing| existing.registry != list.registry));
+    missing.extend(uncovered);
+    let verdict = match missing
+        .iter()
+        .any(|missing| !matches!(missing.fault, ListFault::Stale { .. } | ListFault::Future { .. }))
+    {
+        true => Verdict::Unknown(Cause::NotCovered),
+        false if !missing.is_empty() => Verdict::Unknown(Cause::Stale),
+        false if view.restore_unconfirmed => Verdict::Unknown(Cause::Restored),
+        false => Verdict::Clear,
+    };
     if verdict == Verdict::Clear {
         notes.extend(waivers);
         let is_for_campaign =
-            |entry: &LiveFinding| entry.origin == Origin::Consumer && matches!(entry.scope, Scope::Campaign(_));
-        if findings.live.iter().any(|entry| entry.tenant == tenant.id && is_for_campaign(entry)) {
-            notes.push(dnc_diagnostic::reason!("opt_out_in_other_campaign").message(OTHER_CAMPAIGN));
+            |entry: &OptOutFinding| entry.origin == Origin::Consumer && matches!(entry.scope, Scope::Campaign(_));
+        if findings.opt_outs.iter().any(|entry| entry.tenant == tenant.id && is_for_campaign(entry)) {
+            notes.push(dnc_diagnostic::reason!("opt_out_in_other_campaign").message(OTHER_CAMPAIGN_NOTE));
         }
     }
     let valid_until_ms = valid_until_ms.filter(|_| verdict == Verdict::Clear);
-    Judgement { verdict, reasons, evidence, exemption, missing, notes, valid_until_ms, consent, line_type }
+    Evaluation { verdict, reasons, evidence, exemption, missing, notes, valid_until_ms, consent, line_type }
 }
 
-/// The strongest consent among a call's exemptions, and when it ends.
-fn consent(exemptions: &[&Exemption], tenant: &Tenant, now: Now) -> (Consent, Option<u64>) {
-    let is_valid = |it: &&&Exemption| {
-        it.ground.is_consent()
-            && it.since <= now.today
-            && !it.ground.is_placeholder(it.since)
-            && tenant.options.overdue_source(it, now.today).is_none()
+/// Returns the strongest consent among a call's exemptions, and when it expires.
+fn consent(exemptions: &[&Exemption], tenant: &Tenant, now: CheckTime) -> (Consent, Option<u64>) {
+    let is_valid = |exemption: &&&Exemption| {
+        exemption.basis.is_consent()
+            && exemption.since <= now.today
+            && !exemption.basis.is_placeholder(exemption.since)
+            && tenant.options.overdue_source(exemption, now.today).is_none()
     };
-    let level = |it: &&Exemption| {
-        let source_end = tenant.options.source_end(it).map(|day| now.midnight_ms((day - now.today).get_days().into()));
-        (it.ground.consent(), earlier(it.expires_ms, source_end).unwrap_or(u64::MAX))
+    let level = |exemption: &&Exemption| {
+        let source_expiry =
+            tenant.options.source_expiry(exemption).map(|day| now.midnight_ms((day - now.today).get_days().into()));
+        (exemption.basis.consent(), earlier(exemption.expires_ms, source_expiry).unwrap_or(u64::MAX))
     };
     let (consent, end_ms) = exemptions.iter().filter(is_valid).map(level).max().unwrap_or((Consent::None, u64::MAX));
     (consent, Some(end_ms).filter(|end| *end < u64::MAX))
 }
 
-/// The tenant's own entries that hold for this call.
-fn own_listings(findings: &Findings, view: &View, tenant: &Tenant, asker: &CallScope) -> Vec<(Reason, Evidence)> {
-    let (brand, campaign) = (asker.brand.as_deref(), asker.campaign.as_deref());
-    let own = findings
-        .live
+/// Returns the tenant's opt-outs that apply to this call.
+fn opt_out_listings(findings: &Findings, view: &View, tenant: &Tenant, call: &CallScope) -> Vec<(Reason, Evidence)> {
+    let (brand, campaign) = (call.brand.as_deref(), call.campaign.as_deref());
+    let applicable = findings
+        .opt_outs
         .iter()
-        .filter(|e| e.tenant == asker.tenant && tenant.options.applies(&e.scope, e.origin, brand, campaign));
-    own.map(|entry| {
-        let reason = match entry.origin {
-            Origin::Consumer => Reason::ConsumerOptOut,
-            Origin::Company => Reason::InternalSuppression,
-        };
-        // An entry of a registry that this view does not know, or that was given up, still lists: the safe side.
-        let name = view.registry(entry.registry).map(|registry| registry.name.clone());
-        let registry = name.unwrap_or_else(|| format!("registry {}", entry.registry));
-        (reason, Evidence { listed: true, suppression: Some(entry.id), ..Evidence::of(registry) })
-    })
-    .collect()
-}
-
-/// The rules that match.
-fn rule_listings(number: PhoneNumber, view: &View, asker: &CallScope) -> Vec<(Reason, Evidence)> {
-    let matching = view.rules.matching(number, asker.tenant);
-    matching
-        .into_iter()
-        .map(|rule| {
-            let named = Some((rule.id, rule.description.clone()));
-            (Reason::MatchedSuppressionRule, Evidence { listed: true, rule: named, ..Evidence::of(String::new()) })
+        .filter(|e| e.tenant == call.tenant && tenant.options.applies(&e.scope, e.origin, brand, campaign));
+    applicable
+        .map(|entry| {
+            let reason = match entry.origin {
+                Origin::Consumer => Reason::ConsumerOptOut,
+                Origin::Company => Reason::InternalSuppression,
+            };
+            // Fail safe: an opt-out still applies if its registry is retired or not in this view.
+            let name = view.registry(entry.registry).map(|registry| registry.name.clone());
+            let registry = name.unwrap_or_else(|| format!("registry {}", entry.registry));
+            (reason, Evidence { listed: true, suppression: Some(entry.id), ..Evidence::new(registry) })
         })
         .collect()
 }
 
-/// Marks the listings that an exemption of the tenant lifts; gives the first exemption that lifts any, and when a listing returns.
-fn lift(
+fn rule_listings(number: PhoneNumber, view: &View, call: &CallScope) -> Vec<(Reason, Evidence)> {
+    let matching = view.rules.matching(number, call.tenant);
+    matching
+        .into_iter()
+        .map(|rule| {
+            let details = Some((rule.id, rule.description.clone()));
+            (Reason::MatchedSuppressionRule, Evidence { listed: true, rule: details, ..Evidence::new(String::new()) })
+        })
+        .collect()
+}
+
+/// Marks the listings that `exemptions` override. Returns the first exemption used, and the earliest time at which an
+/// overridden listing applies again.
+fn apply_exemptions(
     listings: &mut [(Reason, Evidence)],
-    own: &[&Exemption],
+    exemptions: &[&Exemption],
     view: &View,
     tenant: &Tenant,
-    now: Now,
+    now: CheckTime,
     notes: &mut Vec<Diagnostic>,
-) -> (Option<(RequestId, Ground)>, Option<u64>) {
+) -> (Option<(RequestId, Basis)>, Option<u64>) {
     let (mut used, mut until_ms) = (None, None);
     for (_, evidence) in listings.iter_mut().filter(|(_, evidence)| evidence.version.is_some()) {
         let Some(registry) = view.registries.iter().find(|r| r.name == evidence.registry) else {
             continue;
         };
-        let mut lifting = own.iter().filter(|e| e.lifts(registry.kind, registry.exemption_months, now.today));
+        let mut overriding =
+            exemptions.iter().filter(|e| e.overrides(registry.kind, registry.exemption_months, now.today));
         let overdue = |exemption: &&Exemption| tenant.options.overdue_source(exemption, now.today);
-        if let Some(exemption) = lifting.clone().find(|exemption| overdue(exemption).is_none()) {
-            evidence.lifted = true;
-            used = used.or(Some((exemption.id, exemption.ground)));
-            // The listing stays lifted until the last of its exemptions ends.
-            let ends = lifting.map(|exemption| exempt_until_ms(exemption, registry, tenant, now).unwrap_or(u64::MAX));
-            until_ms = earlier(until_ms, ends.max().filter(|end| *end < u64::MAX));
-        } else if let Some(source) = lifting.find_map(overdue).filter(|_| notes.is_empty()) {
+        if let Some(exemption) = overriding.clone().find(|exemption| overdue(exemption).is_none()) {
+            evidence.overridden = true;
+            used = used.or(Some((exemption.id, exemption.basis)));
+            // The listing stays overridden until the last of its exemptions expires.
+            let expiries =
+                overriding.map(|exemption| exempt_until_ms(exemption, registry, tenant, now).unwrap_or(u64::MAX));
+            until_ms = earlier(until_ms, expiries.max().filter(|end| *end < u64::MAX));
+        } else if let Some(source) = overriding.find_map(overdue).filter(|_| notes.is_empty()) {
             notes.push(dnc_diagnostic::reason!("exemption_source_overdue").message(format!(
                 "an exemption does not apply because its source, {source}, is past its maximum age: import it again"
             )));
@@ -338,17 +349,18 @@ fn lift(
     (used, until_ms)
 }
 
-/// When an exemption stops lifting a registry's listings: by its own expiry, the registry's months, or its source's maximum age.
-fn exempt_until_ms(exemption: &Exemption, registry: &ViewRegistry, tenant: &Tenant, now: Now) -> Option<u64> {
-    let first_day_without = earlier(exemption.end(registry.exemption_months), tenant.options.source_end(exemption));
-    earlier(exemption.expires_ms, first_day_without.map(|day| now.midnight_ms((day - now.today).get_days().into())))
+/// Returns when an exemption stops overriding a registry's listings: the earliest of its own expiry, the end of the
+/// registry's business relationship period, and its source's expiry.
+fn exempt_until_ms(exemption: &Exemption, registry: &ViewRegistry, tenant: &Tenant, now: CheckTime) -> Option<u64> {
+    let expiry_date = earlier(exemption.end(registry.exemption_months), tenant.options.source_expiry(exemption));
+    earlier(exemption.expires_ms, expiry_date.map(|day| now.midnight_ms((day - now.today).get_days().into())))
 }
 
 fn earlier<T: Ord>(one: Option<T>, other: Option<T>) -> Option<T> {
     one.into_iter().chain(other).min()
 }
 
-impl Now {
+impl CheckTime {
     /// The start of the UTC day that is `days` after today.
     fn midnight_ms(self, days: i64) -> u64 {
         const DAY_MS: u64 = 86_400_000;
@@ -368,19 +380,19 @@ fn reason_of(kind: RegistryKind) -> Option<Reason> {
     })
 }
 
-fn bulk_evidence(registry: &ViewRegistry, number: PhoneNumber, listed: bool) -> Evidence {
+fn list_evidence(registry: &ViewRegistry, number: PhoneNumber, listed: bool) -> Evidence {
     Evidence {
         listed,
         version: registry.active.as_ref().map(|active| active.id),
-        source: registry.told(number).cloned(),
-        ..Evidence::of(registry.name.clone())
+        source: registry.declared_source(number).cloned(),
+        ..Evidence::new(registry.name.clone())
     }
 }
 
 // === impl Reason, Cause, Verdict ===
 
 impl Reason {
-    /// The word for it in answers.
+    /// Returns the name used in the API.
     pub fn as_str(self) -> &'static str {
         match self {
             Reason::ConsumerOptOut => "consumer_opt_out",
@@ -396,7 +408,7 @@ impl Reason {
 }
 
 impl Cause {
-    /// The word for it in answers.
+    /// Returns the name used in the API.
     pub fn as_str(self) -> &'static str {
         match self {
             Cause::NotCovered => "not_covered",
@@ -411,36 +423,38 @@ impl Cause {
 
 impl Verdict {
     /// The verdict of the lists alone, before any policy.
-    pub fn of_lists(self) -> Verdict {
+    pub fn before_policies(self) -> Verdict {
         if let Verdict::Unknown(Cause::OutsideHours | Cause::NoConsent) = self { Verdict::Clear } else { self }
     }
 }
 
-impl Judgement {
-    /// The words for why it is not CLEAR: its reasons, or its cause.
-    pub fn grounds(&self) -> Vec<String> {
+impl Evaluation {
+    /// Returns the API names of the reasons (LISTED) or the cause (UNKNOWN). Empty for CLEAR.
+    pub fn reason_codes(&self) -> Vec<String> {
         match self.verdict {
             Verdict::Unknown(cause) => vec![cause.as_str().into()],
             _ => self.reasons.iter().map(|reason| reason.as_str().into()).collect(),
         }
     }
 
-    /// The registries behind it, each once: those that list the number, or are missing, or else were asked.
+    /// Returns the distinct registries behind the verdict: those that list the number or are missing, or for CLEAR,
+    /// those that were checked.
     pub fn registries(&self) -> Vec<String> {
-        let counts = |evidence: &&Evidence| self.verdict == Verdict::Clear || (evidence.listed && !evidence.lifted);
-        let asked = self.evidence.iter().filter(counts).map(|evidence| &evidence.registry);
+        let is_relevant =
+            |evidence: &&Evidence| self.verdict == Verdict::Clear || (evidence.listed && !evidence.overridden);
+        let relevant = self.evidence.iter().filter(is_relevant).map(|evidence| &evidence.registry);
         let names: BTreeSet<&String> =
-            asked.chain(self.missing.iter().filter_map(|list| list.registry.as_ref())).collect();
+            relevant.chain(self.missing.iter().filter_map(|list| list.registry.as_ref())).collect();
         names.into_iter().filter(|name| !name.is_empty()).cloned().collect()
     }
 
-    /// The judgement when too few replicas answered.
-    pub fn unavailable() -> Judgement {
-        Judgement::unknown(Cause::Unavailable)
+    /// Returns the result for a check to which too few replicas responded.
+    pub fn unavailable() -> Evaluation {
+        Evaluation::unknown(Cause::Unavailable)
     }
 
-    fn unknown(cause: Cause) -> Judgement {
-        Judgement {
+    fn unknown(cause: Cause) -> Evaluation {
+        Evaluation {
             verdict: Verdict::Unknown(cause),
             reasons: Vec::new(),
             evidence: Vec::new(),
@@ -455,16 +469,24 @@ impl Judgement {
 }
 
 impl Evidence {
-    /// What a registry says, as long as it says nothing.
-    fn of(registry: String) -> Evidence {
-        Evidence { registry, listed: false, version: None, source: None, suppression: None, rule: None, lifted: false }
+    /// Creates evidence with only a registry name.
+    fn new(registry: String) -> Evidence {
+        Evidence {
+            registry,
+            listed: false,
+            version: None,
+            source: None,
+            suppression: None,
+            rule: None,
+            overridden: false,
+        }
     }
 }
 
-impl LiveFinding {
-    /// What judges a check of a suppression in this registry.
-    pub fn of(registry: RegistryId, suppression: &Suppression) -> LiveFinding {
-        LiveFinding {
+impl OptOutFinding {
+    /// Extracts the fields that checks need from a suppression in `registry`.
+    pub fn new(registry: RegistryId, suppression: &Suppression) -> OptOutFinding {
+        OptOutFinding {
             registry,
             id: suppression.id,
             tenant: suppression.tenant,
@@ -475,7 +497,7 @@ impl LiveFinding {
 }
 
 impl CallScope {
-    /// A tenant that does not say for which call it asks.
+    /// Creates a scope with no brand or campaign.
     pub fn tenant(tenant: TenantId) -> CallScope {
         CallScope { tenant, brand: None, campaign: None }
     }

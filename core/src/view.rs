@@ -1,100 +1,110 @@
-//! The view: the part of a catalog that judges checks, prepared for the hot path.
+//! The view: the part of the catalog that checks are evaluated against, prepared for the hot path.
 //!
-//! A view changes only when something that can change a verdict changes; its revision is the
-//! catalog's revision at that moment. All numbers of one check are judged by one view, on all shards.
+//! A view changes only when something that can affect a verdict changes, and its revision is the catalog's revision at
+//! that moment. All numbers of one check are evaluated against the same view, on all shards.
 
 mod areas;
-mod reach;
+mod coverage;
 
 use std::sync::Arc;
 
-pub use self::reach::{Presence, Reach};
+pub use self::coverage::{ListAvailability, RegistryCoverage};
 use crate::catalog::Catalog;
-use crate::exemption::Months;
+use crate::exemption::RelationshipMonths;
 use crate::ids::{RegistryId, TenantId, VersionId};
 use crate::number::PhoneNumber;
 use crate::registry::{Coverage, Registry, RegistryKind, Settings, Source};
 use crate::rule::RuleSet;
 use crate::tenant::{Tenant, Tenants};
 
-/// What judges checks.
+/// The registries, tenants and rules used to evaluate checks.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct View {
-    /// Catalog revision at which it came to be.
+    /// The catalog revision at which the view last changed.
     pub revision: u64,
-    /// All registries, ordered by id.
+    /// All registries, ordered by ID.
     pub registries: Vec<ViewRegistry>,
     /// All tenants.
     pub tenants: Tenants,
     /// All rules.
     pub rules: Arc<RuleSet>,
-    /// Opt-outs may be missing: a restore is awaited, or is not confirmed.
-    pub unconfirmed: bool,
+    /// Whether opt-outs may be missing because a restore is pending or unconfirmed.
+    pub restore_unconfirmed: bool,
 }
 
 /// One registry in a view.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ViewRegistry {
-    /// Its number.
+    /// The registry's ID.
     pub id: RegistryId,
-    /// Its name.
+    /// The registry's name.
     pub name: String,
-    /// Whose numbers it holds.
+    /// The type of list.
     pub kind: RegistryKind,
-    /// The tenant that it belongs to; none means that it is shared by those who hold it.
+    /// The owning tenant, or `None` if the registry is shared by all tenants that subscribe to it.
     pub owner: Option<TenantId>,
-    /// Days that its lists may be old.
+    /// The maximum age of a list at the time of a call.
     pub max_age_days: u16,
-    /// How long a business relationship lifts its listings.
-    pub exemption_months: Months,
-    /// The active version of a bulk registry that is consulted, if it has one.
+    /// How long an established business relationship overrides this registry's listings.
+    pub exemption_months: RelationshipMonths,
+    /// The active list version. `None` if there is none, or if the registry is disabled or retired.
     pub active: Option<ActiveVersion>,
-    /// Which areas it covers, and which it owes.
-    pub reach: Reach,
+    /// The areas that the registry covers and those that it must cover.
+    pub coverage: RegistryCoverage,
 }
 
-/// The version of a registry that answers checks.
+/// The version of a registry that serves checks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ActiveVersion {
-    /// Which.
+    /// The version's ID.
     pub id: VersionId,
-    /// What it speaks for.
+    /// The coverage declared when the version was imported.
     pub coverage: Coverage,
 }
 
 // === impl View ===
 
 impl View {
-    /// The view of a catalog.
-    pub fn of(catalog: &Catalog) -> View {
-        View::after(catalog, &View::default())
+    /// Builds the view of a catalog from scratch.
+    pub fn from_catalog(catalog: &Catalog) -> View {
+        View::from_previous(catalog, &View::default())
     }
 
-    /// The view of a catalog that came after the one of `before`. Rules that did not change are not prepared again.
-    pub fn after(catalog: &Catalog, before: &View) -> View {
-        let same = before.rules.are(&catalog.rules);
-        let rules = if same { Arc::clone(&before.rules) } else { Arc::new(before.rules.then(&catalog.rules)) };
-        let registries = catalog.registries.values().map(ViewRegistry::of).collect();
-        let unconfirmed = catalog.is_unconfirmed();
-        View { revision: catalog.view_revision, registries, tenants: catalog.tenants.clone(), rules, unconfirmed }
+    /// Builds the view of a newer catalog, reusing the compiled rules of `previous` that have not changed.
+    pub fn from_previous(catalog: &Catalog, previous: &View) -> View {
+        let rules_unchanged = previous.rules.is_built_from(&catalog.rules);
+        let rules = if rules_unchanged {
+            Arc::clone(&previous.rules)
+        } else {
+            Arc::new(previous.rules.updated(&catalog.rules))
+        };
+        let registries = catalog.registries.values().map(ViewRegistry::from_registry).collect();
+        let restore_unconfirmed = catalog.is_unconfirmed();
+        View {
+            revision: catalog.view_revision,
+            registries,
+            tenants: catalog.tenants.clone(),
+            rules,
+            restore_unconfirmed,
+        }
     }
 
-    /// Finds a registry by its number.
+    /// Looks up a registry by ID.
     pub fn registry(&self, id: RegistryId) -> Option<&ViewRegistry> {
-        self.registries.binary_search_by_key(&id, |registry| registry.id).ok().map(|at| &self.registries[at])
+        self.registries.binary_search_by_key(&id, |registry| registry.id).ok().map(|index| &self.registries[index])
     }
 
-    /// Finds a tenant by its number.
+    /// Looks up a tenant by ID.
     pub fn tenant(&self, id: TenantId) -> Option<&Tenant> {
         self.tenants.get(&id).map(Arc::as_ref)
     }
 
-    /// Finds a tenant by its name.
+    /// Looks up a tenant by name.
     pub fn tenant_named(&self, name: &str) -> Option<&Tenant> {
-        self.tenants.named(name).map(Arc::as_ref)
+        self.tenants.get_by_name(name).map(Arc::as_ref)
     }
 
-    /// The bulk versions that a node needs to answer by this view.
+    /// Returns the list versions that a node needs to serve checks with this view.
     pub fn versions(&self) -> impl Iterator<Item = (RegistryId, VersionId)> + '_ {
         self.registries.iter().filter_map(|registry| Some((registry.id, registry.active.as_ref()?.id)))
     }
@@ -103,36 +113,37 @@ impl View {
 // === impl ViewRegistry ===
 
 impl ViewRegistry {
-    /// A registry as the catalog has it.
-    pub fn of(registry: &Registry) -> ViewRegistry {
+    /// Builds the view entry for a catalog registry.
+    pub fn from_registry(registry: &Registry) -> ViewRegistry {
         let Registry { id, kind, ref name, ref settings, .. } = *registry;
-        let active = registry.active_version().filter(|_| registry.is_consulted());
+        let active = registry.active_version().filter(|_| registry.is_in_use());
         let active = active.map(|(id, content)| ActiveVersion { id, coverage: content.coverage.clone() });
         ViewRegistry {
             owner: registry.owner,
-            ..ViewRegistry::with(id, name, kind, settings, active, Reach::of(registry))
+            ..ViewRegistry::from_parts(id, name, kind, settings, active, RegistryCoverage::from_registry(registry))
         }
     }
 
-    /// A shared registry whose first list this is, if it has one.
-    pub fn first(
+    /// Builds a shared registry with no history: `active`, if given, is its first list.
+    pub fn with_first_list(
         id: RegistryId,
         name: &str,
         kind: RegistryKind,
         settings: &Settings,
         active: Option<ActiveVersion>,
     ) -> ViewRegistry {
-        let reach = Reach::first(kind, settings, active.as_ref().map(|active| &active.coverage));
-        ViewRegistry::with(id, name, kind, settings, active, reach)
+        let coverage =
+            RegistryCoverage::with_first_list(kind, settings, active.as_ref().map(|active| &active.coverage));
+        ViewRegistry::from_parts(id, name, kind, settings, active, coverage)
     }
 
-    fn with(
+    fn from_parts(
         id: RegistryId,
         name: &str,
         kind: RegistryKind,
         settings: &Settings,
         active: Option<ActiveVersion>,
-        reach: Reach,
+        coverage: RegistryCoverage,
     ) -> ViewRegistry {
         ViewRegistry {
             id,
@@ -142,15 +153,15 @@ impl ViewRegistry {
             max_age_days: settings.max_age_days,
             exemption_months: settings.exemption_months,
             active,
-            reach,
+            coverage,
         }
     }
 
-    /// Whether checks of this tenant on this number are answered from this registry's lists.
-    pub fn answers(&self, tenant: &Tenant, number: PhoneNumber) -> bool {
+    /// Returns whether `tenant` owns this registry or subscribes to it for the number's area.
+    pub fn applies_to(&self, tenant: &Tenant, number: PhoneNumber) -> bool {
         match self.owner {
             Some(owner) => owner == tenant.id,
-            None => tenant.terms.holds(self.id, number.area()),
+            None => tenant.terms.is_subscribed(self.id, number.area()),
         }
     }
 
@@ -159,13 +170,13 @@ impl ViewRegistry {
         self.kind.needs_decision() && self.owner.is_none() && !tenant.options.declines.contains(&self.id)
     }
 
-    /// Where the active version's part for this number comes from, if the registry speaks for it.
+    /// Returns the active version's source file for the number's area, if the registry effectively covers that area.
     pub fn source(&self, number: PhoneNumber) -> Option<&Source> {
-        self.told(number).filter(|_| self.reach.covers(number.area()))
+        self.declared_source(number).filter(|_| self.coverage.covers(number.area()))
     }
 
-    /// The same as whoever loaded the list told it, also for numbers that lie elsewhere.
-    pub fn told(&self, number: PhoneNumber) -> Option<&Source> {
+    /// Like [`Self::source`], but uses the coverage declared at import, even outside the registry's jurisdiction.
+    pub fn declared_source(&self, number: PhoneNumber) -> Option<&Source> {
         self.active.as_ref()?.coverage.source(number.area())
     }
 }

@@ -1,61 +1,62 @@
-//! Webhooks, as their tenant holds them: events that go out to a URL, or text messages that come in from a provider.
+//! A tenant's webhook configuration. Outbound webhooks deliver events to a URL, and inbound webhooks receive text
+//! messages from a provider.
 
 use serde::{Deserialize, Serialize};
 
 use crate::ids::RequestId;
 use crate::registry::SealedKey;
 
-/// Most webhooks of a tenant, and of a cluster.
-pub const MAX_OF_TENANT: usize = 20;
-/// One router delivers all of them.
+/// The maximum number of webhooks per tenant.
+pub const MAX_WEBHOOKS_PER_TENANT: usize = 20;
+/// The maximum number of webhooks per cluster. A single router delivers all of them.
 pub const MAX_WEBHOOKS: usize = 1_000;
 
 /// One webhook.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Webhook {
-    /// Tells it from an earlier one of the same name.
+    /// Distinguishes this webhook from an earlier one with the same name.
     pub id: RequestId,
-    /// Counts its changes, from 1.
+    /// The resource version, starting at 1.
     pub edition: u64,
-    /// What signs its requests, or verifies them.
+    /// The encrypted secret that signs outbound requests or verifies inbound ones.
     pub secret: SealedKey,
-    /// Which way they go.
+    /// The direction and its settings.
     pub direction: Direction,
 }
 
-/// Which way a webhook goes.
+/// Whether a webhook sends or receives requests.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(clippy::large_enum_variant, reason = "a cluster has at most 1,000")]
 pub enum Direction {
-    /// Events go out.
+    /// Delivers events.
     Outbound(Outbound),
-    /// Text messages come in.
+    /// Receives text messages.
     Inbound(Inbound),
 }
 
-/// Where events go, and which.
+/// The settings of an outbound webhook.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outbound {
-    /// Where.
+    /// The URL that events are sent to.
     pub url: String,
-    /// Which.
+    /// The events to deliver.
     pub filter: EventFilter,
-    /// The cursor behind which it begins.
+    /// The event cursor after which delivery starts.
     pub from: String,
-    /// The secret before, and until when that signs too, milliseconds since 1970.
+    /// The previous secret, and the time until which requests are also signed with it, in Unix milliseconds.
     pub previous: Option<(SealedKey, u64)>,
-    /// Why nothing is sent.
+    /// Why delivery is paused, if it is.
     pub paused: Option<String>,
-    /// Kept from feature level 5.
+    /// Stored from feature level 5.
     #[serde(default, skip_serializing_if = "is_default")]
     pub options: OutboundOptions,
 }
 
-/// How events are sent, and what a user has asked the delivering router to do.
+/// Delivery options, and users' requests to the delivering router.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct OutboundOptions {
-    /// The names of extra headers, and all of them with their values as encrypted JSON.
+    /// The names of extra headers, and the headers with their values as encrypted JSON.
     pub headers: Option<(Vec<String>, SealedKey)>,
     /// Whether the content type is `application/cloudevents+json`.
     pub is_cloud_events: bool,
@@ -78,7 +79,7 @@ pub struct Vicidial {
     pub campaign_id: String,
     /// The country calling code that the list's numbers omit.
     pub country_code: Option<u16>,
-    /// Whether a number is deleted from the list when its last opt-out ends.
+    /// Whether a number is deleted from the list when its last opt-out is removed or expires.
     pub remove_released: bool,
 }
 
@@ -88,7 +89,7 @@ pub struct Vicidial {
 pub struct InboundOptions {
     /// The previous secret, and until when it is accepted, in milliseconds since 1970.
     pub previous: Option<(SealedKey, u64)>,
-    /// Where every request is forwarded; empty if nowhere.
+    /// The URL that every request is forwarded to. Empty disables forwarding.
     pub forward_url: String,
 }
 
@@ -97,38 +98,38 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 }
 
 impl Webhook {
-    /// Whether it uses what feature level 5 brought.
+    /// Returns whether the webhook uses options that need feature level 5.
     pub fn has_options(&self) -> bool {
         match &self.direction {
-            Direction::Outbound(to) => !is_default(&to.options),
-            Direction::Inbound(from) => !is_default(&from.options),
+            Direction::Outbound(outbound) => !is_default(&outbound.options),
+            Direction::Inbound(inbound) => !is_default(&inbound.options),
         }
     }
 }
 
-/// Which events, as it was asked for.
+/// An event filter, stored as the client specified it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EventFilter {
-    /// Their types.
+    /// The event types to match.
     pub event_types: Vec<String>,
-    /// Regular expressions for their numbers.
+    /// Regular expressions for the event's phone number.
     pub phone_patterns: Vec<String>,
-    /// Their registries.
+    /// The registries to match.
     pub providers: Vec<String>,
-    /// Their severities.
+    /// The severities to match.
     pub severities: Vec<String>,
 }
 
-/// Where text messages come from, and what a STOP among them is for.
+/// The settings of an inbound webhook, which turns STOP messages into opt-outs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Inbound {
-    /// Who sends them.
+    /// The messaging provider that calls the webhook.
     pub provider: Provider,
-    /// The URL that the provider calls, where that is signed.
+    /// The URL that the provider calls, if the provider's signature includes it.
     pub url: String,
-    /// The scope of the opt-outs, as requests write it.
+    /// The scope of the resulting opt-outs, in the syntax of API requests.
     pub scope: String,
-    /// Kept from feature level 5.
+    /// Stored from feature level 5.
     #[serde(default, skip_serializing_if = "is_default")]
     pub options: InboundOptions,
 }
@@ -136,21 +137,21 @@ pub struct Inbound {
 /// A provider of text messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Provider {
-    /// Signs URL and form with the account's token.
+    /// Signs the URL and the form fields with the account's auth token.
     Twilio,
-    /// Signs time and body with Ed25519.
+    /// Signs the timestamp and the body with Ed25519.
     Telnyx,
-    /// Shows a user and a password.
+    /// Authenticates with a username and password.
     Bandwidth,
 }
 
 // === impl Provider ===
 
 impl Provider {
-    /// All of them.
+    /// Every supported provider.
     pub const ALL: [Provider; 3] = [Provider::Twilio, Provider::Telnyx, Provider::Bandwidth];
 
-    /// The word for it in requests and answers.
+    /// Returns the name used in the API.
     pub fn as_str(self) -> &'static str {
         match self {
             Provider::Twilio => "twilio",

@@ -1,8 +1,9 @@
-//! The inner loops of a check, each once over a thousand numbers, for `make instructions` to count their instructions.
+//! Runs each inner loop of a check once over 1,000 numbers, so that `make instructions` can count its instructions.
 //!
-//! Nothing is timed here. What is prepared is not counted: only what runs inside of `measured`.
+//! Nothing is timed. Only the functions in `measured` are counted, not the setup. Their names are the keys in
+//! docs/instructions.json.
 
-#![allow(missing_docs, clippy::expect_used, reason = "counted, not used")]
+#![allow(missing_docs, clippy::expect_used, reason = "only run to count instructions")]
 
 use std::collections::BTreeSet;
 use std::hint::black_box;
@@ -11,13 +12,13 @@ use std::sync::Arc;
 use dnc_core::block::{Block, BlockBuilder, BlockId};
 use dnc_core::ids::{Position, RegistryId, RequestId, TenantId, VersionId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::read_rule::Standing;
+use dnc_core::read_rule::ReplicaReadStatus;
 use dnc_core::registry::{Coverage, RegistryKind, Settings, Source};
 use dnc_core::rule::{Pattern, Rule, RuleSet};
-use dnc_core::tenant::{DEFAULT_TENANT_ID, Tenant, Terms};
-use dnc_core::verdict::{CallScope, Findings, Now};
+use dnc_core::tenant::{DEFAULT_TENANT_ID, ListTerms, Tenant};
+use dnc_core::verdict::{CallScope, CheckTime, Findings};
 use dnc_core::view::{ActiveVersion, View, ViewRegistry};
-use dnc_node::shard::Resident;
+use dnc_node::shard::ResidentVersion;
 use jiff::civil::date;
 
 const FEDERAL: RegistryId = RegistryId(1);
@@ -26,8 +27,8 @@ const BLOCKS: u64 = 500;
 
 mod measured {
     use super::*;
-    use dnc_core::read_rule::settle;
-    use dnc_core::verdict::judge;
+    use dnc_core::read_rule::decide_read;
+    use dnc_core::verdict::evaluate;
 
     #[inline(never)]
     pub fn parse_numbers(texts: &[String]) -> usize {
@@ -40,29 +41,36 @@ mod measured {
     }
 
     #[inline(never)]
-    pub fn look_into_dense_blocks(list: &Resident, numbers: &[PhoneNumber]) -> bool {
-        list.holding(numbers).any()
+    pub fn look_into_dense_blocks(list: &ResidentVersion, numbers: &[PhoneNumber]) -> bool {
+        list.lookup(numbers).any()
     }
 
-    // Not written like the one above: equal functions are made one, and then neither can be counted.
+    // Deliberately differs from the function above: the compiler merges identical functions, and then neither can be
+    // counted.
     #[inline(never)]
-    pub fn look_into_sparse_blocks(list: &Resident, numbers: &[PhoneNumber]) -> Option<u8> {
-        list.holding(numbers).into_bytes().pop()
-    }
-
-    #[inline(never)]
-    pub fn look_into_quotients(list: &Resident, numbers: &[PhoneNumber]) -> Option<u8> {
-        list.holding(numbers).into_bytes().first().copied()
+    pub fn look_into_sparse_blocks(list: &ResidentVersion, numbers: &[PhoneNumber]) -> Option<u8> {
+        list.lookup(numbers).into_bytes().pop()
     }
 
     #[inline(never)]
-    pub fn settle_majorities(answers: &[[Standing; 2]]) -> usize {
-        answers.iter().filter(|two| matches!(settle(*two), dnc_core::read_rule::Settlement::Settled { .. })).count()
+    pub fn look_into_quotients(list: &ResidentVersion, numbers: &[PhoneNumber]) -> Option<u8> {
+        list.lookup(numbers).into_bytes().first().copied()
     }
 
     #[inline(never)]
-    pub fn settle_leases(answers: &[[Standing; 1]]) -> usize {
-        answers.iter().filter(|one| matches!(settle(*one), dnc_core::read_rule::Settlement::Settled { .. })).count()
+    pub fn settle_majorities(responses: &[[ReplicaReadStatus; 2]]) -> usize {
+        responses
+            .iter()
+            .filter(|majority| matches!(decide_read(*majority), dnc_core::read_rule::ReadDecision::Sufficient { .. }))
+            .count()
+    }
+
+    #[inline(never)]
+    pub fn settle_leases(responses: &[[ReplicaReadStatus; 1]]) -> usize {
+        responses
+            .iter()
+            .filter(|leader| matches!(decide_read(*leader), dnc_core::read_rule::ReadDecision::Sufficient { .. }))
+            .count()
     }
 
     #[inline(never)]
@@ -74,32 +82,32 @@ mod measured {
     pub fn judge_numbers(
         view: &View,
         findings: &Findings,
-        asker: &CallScope,
-        now: Now,
+        scope: &CallScope,
+        now: CheckTime,
         numbers: &[PhoneNumber],
     ) -> usize {
-        numbers.iter().map(|number| judge(*number, findings, view, asker, now).evidence.len()).sum()
+        numbers.iter().map(|number| evaluate(*number, findings, view, scope, now).evidence.len()).sum()
     }
 }
 
-/// Blocks of which every so many lines are listed.
-fn list(step: usize) -> Resident {
+/// Builds a list that contains every `step`th number of each block.
+fn list(step: usize) -> ResidentVersion {
     let block = || -> Block {
         let mut builder = BlockBuilder::new();
         (0..10_000_u16).step_by(step).for_each(|line| builder.insert(line).expect("a line"));
         builder.build()
     };
-    Resident::new((FIRST_BLOCK..FIRST_BLOCK + BLOCKS).map(|id| (BlockId(id), block())))
+    ResidentVersion::new((FIRST_BLOCK..FIRST_BLOCK + BLOCKS).map(|id| (BlockId(id), block())))
 }
 
-fn standing(node: u64, leased: bool) -> Standing {
-    let at = |index| Some(Position { term: 3, index });
-    Standing {
+fn replica_status(node: u64, leased: bool) -> ReplicaReadStatus {
+    let position = |index| Some(Position { term: 3, index });
+    ReplicaReadStatus {
         node,
-        last: at(90 + node),
-        applied: at(90),
+        last: position(90 + node),
+        applied: position(90),
         membership: Arc::new(vec![BTreeSet::from([1, 2, 3])]),
-        membership_at: at(1),
+        membership_at: position(1),
         barrier: 4,
         leased,
     }
@@ -109,16 +117,16 @@ fn view() -> View {
     let source = Source { list_date: date(2026, 11, 9), file: "f".into(), sha256: [0; 32], numbers: 0, changed: None };
     View {
         revision: 5,
-        registries: vec![ViewRegistry::first(
+        registries: vec![ViewRegistry::with_first_list(
             FEDERAL,
             "federal",
             RegistryKind::Federal,
             &Settings::default(),
             Some(ActiveVersion { id: VersionId(1), coverage: Coverage::Everywhere(source) }),
         )],
-        tenants: [Tenant::new(DEFAULT_TENANT_ID, "default", Terms::everything())].into_iter().collect(),
+        tenants: [Tenant::new(DEFAULT_TENANT_ID, "default", ListTerms::everything())].into_iter().collect(),
         rules: Default::default(),
-        unconfirmed: false,
+        restore_unconfirmed: false,
     }
 }
 
@@ -140,18 +148,20 @@ fn rules() -> RuleSet {
 }
 
 fn main() {
-    // Spread by a step that meets every block, and every line of it in the end.
+    // This stride visits every block, and would eventually visit every number.
     let numbers: Vec<PhoneNumber> = (0..1_000u64)
-        .map(|at| FIRST_BLOCK * 10_000 + at * 7_919_113 % (BLOCKS * 10_000))
+        .map(|i| FIRST_BLOCK * 10_000 + i * 7_919_113 % (BLOCKS * 10_000))
         .map(|digits| PhoneNumber::from_u64(digits).expect("a number"))
         .collect();
     let texts: Vec<String> = numbers.iter().map(|number| format!("+{}", number.to_u64())).collect();
     let (dense, sparse, sparser) = (list(2), list(20), list(200));
-    let majorities: Vec<[Standing; 2]> = (0..1_000).map(|_| [standing(1, false), standing(2, false)]).collect();
-    let leases: Vec<[Standing; 1]> = (0..1_000).map(|_| [standing(1, true)]).collect();
+    let majorities: Vec<[ReplicaReadStatus; 2]> =
+        (0..1_000).map(|_| [replica_status(1, false), replica_status(2, false)]).collect();
+    let leases: Vec<[ReplicaReadStatus; 1]> = (0..1_000).map(|_| [replica_status(1, true)]).collect();
     let (view, rules) = (view(), rules());
-    let findings = Findings { bulk: vec![FEDERAL], ..Findings::default() };
-    let (asker, now) = (CallScope::tenant(DEFAULT_TENANT_ID), Now { today: date(2026, 11, 21), ms: 1_795_000_000_000 });
+    let findings = Findings { lists: vec![FEDERAL], ..Findings::default() };
+    let (scope, now) =
+        (CallScope::tenant(DEFAULT_TENANT_ID), CheckTime { today: date(2026, 11, 21), ms: 1_795_000_000_000 });
 
     black_box(measured::parse_numbers(black_box(&texts)));
     black_box(measured::shards_of_numbers(black_box(&numbers)));
@@ -164,7 +174,7 @@ fn main() {
     black_box(measured::judge_numbers(
         black_box(&view),
         black_box(&findings),
-        black_box(&asker),
+        black_box(&scope),
         now,
         black_box(&numbers),
     ));

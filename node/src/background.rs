@@ -1,14 +1,15 @@
-//! Where the commands of bulks are applied: on as many threads as there are cores, at a low priority.
+//! A low-priority thread pool, with one thread per core, that applies the commands of bulk writes.
 //!
-//! A bulk has a command on its way in every shard. With a thread for each, a check would wait for a processor behind all of them.
+//! A bulk write has a command in flight in every shard. With a thread per command, a check would wait for a CPU behind
+//! all of them.
 
 use std::sync::LazyLock;
 
-use dnc_meta_client::heavily;
+use dnc_meta_client::run_blocking;
 use rayon_core::{ThreadPool, ThreadPoolBuilder};
 
-/// Such a thread gets a quarter of a processor that another one wants too. With less, checks gain little more, and single opt-outs wait
-/// longer for the command before them. So does a check or the log that needs a lock which the thread holds.
+/// Gives a pool thread 25% of a contended CPU. A lower priority barely helps checks, and makes single opt-outs wait
+/// longer for the preceding command. It also delays any check or log operation that needs a lock held by the thread.
 #[cfg(target_os = "linux")]
 const NICENESS: i32 = 5;
 
@@ -17,15 +18,16 @@ static POOL: LazyLock<Option<ThreadPool>> = LazyLock::new(|| {
     pool.build().inspect_err(|error| tracing::warn!(%error, "failed to start the threads for bulk writes")).ok()
 });
 
-/// Does work of some milliseconds there, and waits for it. Longer work would keep the commands of other shards waiting.
+/// Runs `work` on the pool and waits for it. It should take only a few milliseconds, or it delays the commands of other
+/// shards.
 pub fn in_background<T: Send>(work: impl FnOnce() -> T + Send) -> T {
-    heavily(|| match &*POOL {
+    run_blocking(|| match &*POOL {
         Some(pool) => pool.install(work),
         None => work(),
     })
 }
 
-/// Only Linux has a priority for each thread. Elsewhere, and where it is refused, the work is done all the same.
+/// Best effort: only Linux has per-thread priorities, and the call may be denied.
 fn lower_priority() {
     #[cfg(target_os = "linux")]
     let _ = rustix::process::nice(NICENESS);
@@ -38,18 +40,18 @@ mod tests {
     use super::*;
 
     fn niceness() -> i32 {
-        rustix::process::getpriority_process(None).expect("a thread has one")
+        rustix::process::getpriority_process(None).expect("get the thread's priority")
     }
 
     #[test]
-    fn the_work_has_a_low_priority_and_whoever_waits_for_it_keeps_theirs() {
-        let own = niceness();
-        assert_eq!(in_background(niceness), (own + NICENESS).min(19));
-        assert_eq!(niceness(), own);
+    fn only_pool_threads_have_low_priority() {
+        let original = niceness();
+        assert_eq!(in_background(niceness), (original + NICENESS).min(19));
+        assert_eq!(niceness(), original);
     }
 
     #[test]
-    fn a_panic_reaches_whoever_waits_and_other_work_goes_on() {
+    fn panic_propagates_to_caller_and_pool_survives() {
         assert!(catch_unwind(|| in_background(|| panic!("broken"))).is_err());
         assert_eq!(in_background(|| 7), 7);
     }

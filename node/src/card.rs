@@ -1,59 +1,62 @@
-//! The node's card: a small file beside the store that says whose data the folder holds, for when the store cannot.
+//! The node card: a small file next to the store that identifies the node even if the store is corrupt.
 //!
-//! It is checksummed, and made anew at each start of a store that can be read. What gives its data up passes over it: a
-//! node that ends in the middle goes on where it was.
+//! The card is checksummed, and is re-created at startup if the store is readable. It stays in place while corrupt data
+//! is quarantined (moved to a subdirectory), so a node that exits partway through can resume.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::path::Path;
 
-use dnc_core::codec::{self, Stored};
-use dnc_data_dir::{NODE_CARD as CARD, PROTECTED};
+use dnc_core::codec::{self, StoredType};
+use dnc_data_dir::{NODE_CARD as CARD, PROTECTED_MARKER};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-/// The certificate that a voter has issued to the node, and its key. It is the process's and not its data's: whoever joins with another
-/// store has it too.
+/// The file with the certificate that a meta voter issued to the node, and its private key. It belongs to the process,
+/// not to the data, so the node keeps it when it rejoins with a new store.
 pub const CERTIFICATE: &str = "certificate.pem";
-/// The file while it is written.
-const NEW: &str = "node-card.new";
-/// What data that was given up is moved to begins so.
-const ASIDE: &str = "damaged-";
-/// Bytes of the checksum in front of the rest.
-const CHECKSUM: usize = 8;
+/// The card's temporary file name while it is being written.
+const TEMP_FILE: &str = "node-card.new";
+/// Name prefix of the subdirectory that corrupt data is moved to.
+const QUARANTINE_PREFIX: &str = "damaged-";
+/// Length of the checksum at the start of the file.
+const CHECKSUM_BYTES: usize = 8;
 
-/// Whose data a folder holds.
+/// Identifies the node that owns a data directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Card {
-    /// The cluster.
+pub struct NodeCard {
+    /// The cluster ID.
     pub cluster: u128,
-    /// Of a node that joined with this folder.
+    /// The random ID of the store that the node joined with.
     pub incarnation: u128,
-    /// How far it is with it.
-    pub state: State,
+    /// Whether the data is still in use.
+    pub state: DataState,
 }
 
-impl Stored for Card {
-    type Codec3 = Card;
+impl StoredType for NodeCard {
+    type Codec3 = NodeCard;
 }
 
-/// How far a node is with its data.
+/// Whether a node's data is in use or has been quarantined as corrupt.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum State {
-    /// The store here is its own.
-    Lives,
-    /// It gives its data up, which is being moved into this folder.
-    GivesUp(String),
-    /// It has no data any more; whoever joins with what is made here now takes its place.
-    Succeeded,
+pub enum DataState {
+    /// The store in the data directory belongs to this node.
+    #[serde(rename = "Lives")]
+    InUse,
+    /// The data is being moved into the named subdirectory.
+    #[serde(rename = "GivesUp")]
+    Quarantining(String),
+    /// The data has been moved. The node that joins with a new store in this directory replaces this one.
+    #[serde(rename = "Succeeded")]
+    Quarantined,
 }
 
-// === impl Card ===
+// === impl NodeCard ===
 
-impl Card {
-    /// The card in a folder; none if there is none, or if it is damaged itself.
-    pub fn read(folder: &Path) -> io::Result<Option<Card>> {
-        let bytes = match fs::read(folder.join(CARD)) {
+impl NodeCard {
+    /// Reads the card in `dir`. Returns `None` if it is missing or corrupt.
+    pub fn read(dir: &Path) -> io::Result<Option<NodeCard>> {
+        let bytes = match fs::read(dir.join(CARD)) {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(error),
@@ -65,74 +68,75 @@ impl Card {
         Ok(card)
     }
 
-    /// Writes the card; on disk when it returns. Blocks.
-    pub fn write(&self, folder: &Path) -> io::Result<()> {
+    /// Writes the card durably. Blocks on disk I/O.
+    pub fn write(&self, dir: &Path) -> io::Result<()> {
         let body = codec::encode(self);
-        let mut file = File::create(folder.join(NEW))?;
+        let mut file = File::create(dir.join(TEMP_FILE))?;
         file.write_all(&xxh3_64(&body).to_le_bytes())?;
         file.write_all(&body)?;
         file.sync_all()?;
-        fs::rename(folder.join(NEW), folder.join(CARD))?;
-        sync(folder)
+        fs::rename(dir.join(TEMP_FILE), dir.join(CARD))?;
+        sync_dir(dir)
     }
 
-    /// Moves all data of the node aside, into a folder of this name, and says on the card that it is gone. One such
-    /// folder is kept, the last. Nobody may have the store open. Blocks.
-    pub fn give_up(mut self, folder: &Path, at: &str) -> io::Result<()> {
-        self.state = State::GivesUp(format!("{ASIDE}{at}"));
-        self.write(folder)?;
-        self.finish(folder)
+    /// Moves all of the node's data into a subdirectory named after `timestamp`, and records that on the card. Only the
+    /// latest such subdirectory is kept. The store must be closed. Blocks on disk I/O.
+    pub fn quarantine(mut self, dir: &Path, timestamp: &str) -> io::Result<()> {
+        self.state = DataState::Quarantining(format!("{QUARANTINE_PREFIX}{timestamp}"));
+        self.write(dir)?;
+        self.finish_quarantine(dir)
     }
 
-    /// Goes on with giving up, if the node was at it. Blocks.
-    pub fn finish(mut self, folder: &Path) -> io::Result<()> {
-        let State::GivesUp(name) = &self.state else { return Ok(()) };
-        let aside = folder.join(name);
-        fs::create_dir_all(&aside)?;
-        for entry in fs::read_dir(folder)? {
+    /// Completes the quarantine, if one is in progress. Blocks on disk I/O.
+    pub fn finish_quarantine(mut self, dir: &Path) -> io::Result<()> {
+        let DataState::Quarantining(name) = &self.state else { return Ok(()) };
+        let quarantine_dir = dir.join(name);
+        fs::create_dir_all(&quarantine_dir)?;
+        for entry in fs::read_dir(dir)? {
             let entry = entry?;
             let file = entry.file_name();
             let file_name = file.to_string_lossy();
-            if file_name == name.as_str() || stays(&file_name) {
+            if file_name == name.as_str() || stays_in_place(&file_name) {
                 continue;
             }
-            if file_name.starts_with(ASIDE) {
+            if file_name.starts_with(QUARANTINE_PREFIX) {
                 fs::remove_dir_all(entry.path())?;
             } else {
-                fs::rename(entry.path(), aside.join(&file))?;
+                fs::rename(entry.path(), quarantine_dir.join(&file))?;
             }
         }
-        sync(&aside)?;
-        sync(folder)?;
-        self.state = State::Succeeded;
-        self.write(folder)
+        sync_dir(&quarantine_dir)?;
+        sync_dir(dir)?;
+        self.state = DataState::Quarantined;
+        self.write(dir)
     }
 }
 
-/// What is no part of a node's data: who holds the folder, the card, how it is secured, what a file system keeps for itself.
-fn stays(name: &str) -> bool {
-    matches!(name, CARD | NEW | CERTIFICATE | PROTECTED | "dnc.lock" | "lost+found")
+/// Whether a file stays in place during a quarantine because it is not node data: the lock, the card, security files
+/// and the file system's own entries.
+fn stays_in_place(name: &str) -> bool {
+    matches!(name, CARD | TEMP_FILE | CERTIFICATE | PROTECTED_MARKER | "dnc.lock" | "lost+found")
 }
 
-fn parse(bytes: &[u8]) -> Option<Card> {
-    let (checksum, body) = bytes.split_at_checked(CHECKSUM)?;
-    (xxh3_64(body).to_le_bytes() == checksum).then(|| codec::open(body).ok())?
+fn parse(bytes: &[u8]) -> Option<NodeCard> {
+    let (checksum, body) = bytes.split_at_checked(CHECKSUM_BYTES)?;
+    (xxh3_64(body).to_le_bytes() == checksum).then(|| codec::decode_stored(body).ok())?
 }
 
-fn sync(folder: &Path) -> io::Result<()> {
-    File::open(folder)?.sync_all()
+fn sync_dir(dir: &Path) -> io::Result<()> {
+    File::open(dir)?.sync_all()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn card() -> Card {
-        Card { cluster: 7, incarnation: 9, state: State::Lives }
+    fn card() -> NodeCard {
+        NodeCard { cluster: 7, incarnation: 9, state: DataState::InUse }
     }
 
-    fn names(folder: &Path) -> Vec<String> {
-        let entries = fs::read_dir(folder).expect("listed");
+    fn file_names(dir: &Path) -> Vec<String> {
+        let entries = fs::read_dir(dir).expect("listed");
         let mut names: Vec<String> =
             entries.map(|entry| entry.expect("entry").file_name().to_string_lossy().into_owned()).collect();
         names.sort();
@@ -140,52 +144,52 @@ mod tests {
     }
 
     #[test]
-    fn a_card_reads_back_and_a_damaged_one_is_none() {
-        let folder = tempfile::tempdir().expect("folder");
-        assert_eq!(Card::read(folder.path()).expect("read"), None);
-        card().write(folder.path()).expect("written");
-        assert_eq!(Card::read(folder.path()).expect("read"), Some(card()));
-        let path = folder.path().join(CARD);
-        let whole = fs::read(&path).expect("read");
-        for at in 0..whole.len() {
-            let mut bytes = whole.clone();
-            bytes[at] ^= 0x10;
+    fn card_round_trips_and_corrupt_card_reads_as_none() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        assert_eq!(NodeCard::read(dir.path()).expect("read"), None);
+        card().write(dir.path()).expect("written");
+        assert_eq!(NodeCard::read(dir.path()).expect("read"), Some(card()));
+        let path = dir.path().join(CARD);
+        let intact = fs::read(&path).expect("read");
+        for offset in 0..intact.len() {
+            let mut bytes = intact.clone();
+            bytes[offset] ^= 0x10;
             fs::write(&path, bytes).expect("flipped");
-            assert_eq!(Card::read(folder.path()).expect("read"), None, "byte {at}");
+            assert_eq!(NodeCard::read(dir.path()).expect("read"), None, "byte {offset}");
         }
-        fs::write(&path, &whole[..3]).expect("cut");
-        assert_eq!(Card::read(folder.path()).expect("read"), None);
+        fs::write(&path, &intact[..3]).expect("truncate");
+        assert_eq!(NodeCard::read(dir.path()).expect("read"), None);
     }
 
     #[test]
-    fn data_that_is_given_up_is_kept_aside_once_and_nothing_else_moves() {
-        let folder = tempfile::tempdir().expect("folder");
-        let path = |name: &str| folder.path().join(name);
+    fn quarantine_moves_only_data_and_keeps_latest_copy() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let path = |name: &str| dir.path().join(name);
         fs::write(path("dnc.lock"), "1").expect("written");
         fs::write(path(CERTIFICATE), "its").expect("written");
-        for (life, at) in [("first", "1"), ("second", "2")] {
-            fs::write(path("CURRENT"), life).expect("written");
-            card().give_up(folder.path(), at).expect("given up");
+        for (content, timestamp) in [("first", "1"), ("second", "2")] {
+            fs::write(path("CURRENT"), content).expect("written");
+            card().quarantine(dir.path(), timestamp).expect("quarantine");
         }
-        assert_eq!(names(folder.path()), [CERTIFICATE, "damaged-2", "dnc.lock", CARD]);
+        assert_eq!(file_names(dir.path()), [CERTIFICATE, "damaged-2", "dnc.lock", CARD]);
         assert_eq!(fs::read_to_string(path("damaged-2/CURRENT")).expect("kept"), "second");
-        let succeeded = Card { state: State::Succeeded, ..card() };
-        assert_eq!(Card::read(folder.path()).expect("read"), Some(succeeded));
+        let quarantined = NodeCard { state: DataState::Quarantined, ..card() };
+        assert_eq!(NodeCard::read(dir.path()).expect("read"), Some(quarantined));
     }
 
     #[test]
-    fn a_node_that_ended_while_it_gave_up_goes_on_where_it_was() {
-        let folder = tempfile::tempdir().expect("folder");
-        let path = |name: &str| folder.path().join(name);
-        fs::create_dir(path("damaged-1")).expect("made");
+    fn interrupted_quarantine_resumes() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let path = |name: &str| dir.path().join(name);
+        fs::create_dir(path("damaged-1")).expect("create dir");
         fs::write(path("damaged-1/000007.sst"), "moved before").expect("written");
         fs::write(path("CURRENT"), "not yet").expect("written");
-        let card = Card { state: State::GivesUp("damaged-1".into()), ..card() };
-        card.write(folder.path()).expect("written");
-        card.finish(folder.path()).expect("finished");
-        assert_eq!(names(&path("damaged-1")), ["000007.sst", "CURRENT"]);
-        let after = Card::read(folder.path()).expect("read").expect("a card");
-        after.clone().finish(folder.path()).expect("nothing to do");
-        assert_eq!(after.state, State::Succeeded);
+        let card = NodeCard { state: DataState::Quarantining("damaged-1".into()), ..card() };
+        card.write(dir.path()).expect("written");
+        card.finish_quarantine(dir.path()).expect("finished");
+        assert_eq!(file_names(&path("damaged-1")), ["000007.sst", "CURRENT"]);
+        let after = NodeCard::read(dir.path()).expect("read").expect("a card");
+        after.clone().finish_quarantine(dir.path()).expect("nothing to do");
+        assert_eq!(after.state, DataState::Quarantined);
     }
 }

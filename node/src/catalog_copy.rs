@@ -1,42 +1,42 @@
-//! The node's own copy of the catalog, on disk: a node that starts while the meta group is down
-//! serves what it knew last, and hands it on.
+//! The node's on-disk copy of the catalog (the cluster metadata). A node that starts while the meta group is down
+//! serves from this copy and shares it with routers.
 
 use std::time::Instant;
 
 use dnc_consensus::Store;
 use dnc_core::codec;
-use dnc_meta_client::{CatalogCache, NotTaken};
+use dnc_meta_client::{CatalogCache, OfferError};
 use tokio_util::sync::CancellationToken;
 
 use crate::Error;
 
-const CATALOG: &[u8] = b"node/catalog";
-/// Between two copies it rests so many times as long as the first took.
-const PAUSE_PER_WRITE: u32 = 4;
+const CATALOG_KEY: &[u8] = b"node/catalog";
+/// After each write, pause for this multiple of the write's duration.
+const PAUSE_FACTOR: u32 = 4;
 
-/// Puts the copy of an earlier start into the cache.
-pub fn recall(store: &Store, cache: &CatalogCache) -> Result<(), Error> {
-    if let Some(bytes) = store.local_get(CATALOG)? {
-        cache.offer_encoded(&bytes).map_err(|why| match why {
-            NotTaken::OtherCluster(why) => Error::OtherCluster(why.to_string()),
-            NotTaken::TooOld(why) => why.into(),
-            NotTaken::Unreadable(why) => why.into(),
+/// Loads the copy saved by an earlier run, if any, into the cache.
+pub fn load(store: &Store, cache: &CatalogCache) -> Result<(), Error> {
+    if let Some(bytes) = store.local_get(CATALOG_KEY)? {
+        cache.offer_encoded(&bytes).map_err(|error| match error {
+            OfferError::OtherCluster(error) => Error::OtherCluster(error.to_string()),
+            OfferError::TooOld(error) => error.into(),
+            OfferError::Unreadable(error) => error.into(),
         })?;
     }
     Ok(())
 }
 
-/// Writes newer catalogs down for as long as the node runs, and the last one when it stops.
-pub async fn keep(store: Store, cache: CatalogCache, stop: CancellationToken) {
-    let mut changed = cache.subscribe();
-    let mut written = 0;
+/// Saves the catalog whenever it changes, and one last time when the node stops.
+pub async fn save_loop(store: Store, cache: CatalogCache, stop: CancellationToken) {
+    let mut updates = cache.subscribe();
+    let mut saved_revision = 0;
     loop {
-        let known = cache.get();
-        let began = Instant::now();
-        if known.catalog.revision > written {
-            written = known.catalog.revision;
+        let snapshot = cache.get();
+        let started = Instant::now();
+        if snapshot.catalog.revision > saved_revision {
+            saved_revision = snapshot.catalog.revision;
             let store = store.clone();
-            let write = move || store.local_put_sync(CATALOG, &codec::encode(&known.catalog));
+            let write = move || store.local_put_sync(CATALOG_KEY, &codec::encode(&snapshot.catalog));
             if let Ok(Err(error)) = tokio::task::spawn_blocking(write).await {
                 tracing::error!(%error, "failed to write the local copy of the catalog");
             }
@@ -44,12 +44,12 @@ pub async fn keep(store: Store, cache: CatalogCache, stop: CancellationToken) {
         if stop.is_cancelled() {
             return;
         }
-        // A large catalog that changes often is not to keep the disk busy.
-        let rest = began.elapsed() * PAUSE_PER_WRITE;
-        stop.run_until_cancelled(tokio::time::sleep(rest)).await;
+        // Throttle, so that a large catalog that changes often does not saturate the disk.
+        let pause = started.elapsed() * PAUSE_FACTOR;
+        stop.run_until_cancelled(tokio::time::sleep(pause)).await;
         tokio::select! {
             () = stop.cancelled() => {}
-            more = changed.changed() => if more.is_err() { return },
+            update = updates.changed() => if update.is_err() { return },
         }
     }
 }
@@ -58,9 +58,9 @@ pub async fn keep(store: Store, cache: CatalogCache, stop: CancellationToken) {
 mod tests {
     use std::net::TcpListener;
 
-    use dnc_consensus::{Disk, StoreOptions};
+    use dnc_consensus::{DiskMonitor, StoreOptions};
     use dnc_core::catalog::Catalog;
-    use dnc_core::release::{LEVEL, TooOld};
+    use dnc_core::release::{LEVEL, ReleaseTooOldError};
     use dnc_tls::Tls;
     use tokio::sync::watch;
 
@@ -68,30 +68,33 @@ mod tests {
     use crate::{Listeners, Options, run};
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn a_folder_whose_catalog_has_a_higher_feature_level_is_refused_as_it_is() {
-        let folder = tempfile::tempdir().expect("folder");
+    async fn data_dir_with_newer_feature_level_is_rejected_unchanged() {
+        let dir = tempfile::tempdir().expect("temp dir");
         let newer = Catalog { level: LEVEL + 1, revision: 7, ..Catalog::default() };
-        let open = || Store::open(folder.path(), StoreOptions::default()).expect("opens");
-        let held = || open().local_get(CATALOG).expect("read");
-        open().local_put_sync(CATALOG, &codec::encode(&newer)).expect("put");
-        let before = held();
+        let open = || Store::open(dir.path(), StoreOptions::default()).expect("opens");
+        let stored_catalog = || open().local_get(CATALOG_KEY).expect("read");
+        open().local_put_sync(CATALOG_KEY, &codec::encode(&newer)).expect("put");
+        let before = stored_catalog();
         let listen = || TcpListener::bind("127.0.0.1:0").expect("a free port");
-        // Nobody answers there, nor is anybody to be asked.
+        // This voter never responds. The node should not need to contact it.
         let voter = listen();
-        let address = voter.local_addr().expect("it is bound").to_string();
+        let address = voter.local_addr().expect("local address").to_string();
         let options = Options {
-            data_dir: folder.path().to_owned(),
+            data_dir: dir.path().to_owned(),
             advertise: address.clone(),
             advertise_raft: address.clone(),
             meta: vec![address],
             ..Options::default()
         };
         for _ in 0..2 {
-            let listeners = Listeners { service: listen(), raft: listen(), tls: Tls::clear() };
+            let listeners = Listeners { service: listen(), raft: listen(), tls: Tls::plaintext() };
             let (ready, _) = watch::channel(false);
-            let ended = run(options.clone(), listeners, Disk::default(), ready, CancellationToken::new()).await;
-            assert!(matches!(ended, Err(Error::TooOld(TooOld { cluster })) if cluster == LEVEL + 1), "{ended:?}");
-            assert_eq!(held(), before);
+            let result = run(options.clone(), listeners, DiskMonitor::default(), ready, CancellationToken::new()).await;
+            assert!(
+                matches!(result, Err(Error::TooOld(ReleaseTooOldError { cluster })) if cluster == LEVEL + 1),
+                "{result:?}"
+            );
+            assert_eq!(stored_catalog(), before);
         }
     }
 }

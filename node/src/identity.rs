@@ -1,15 +1,16 @@
-//! Who this node is: made with its data folder, named by the meta group, and kept for good.
+//! The node's permanent identity. Each data directory gets a random incarnation ID, for which the meta group assigns a
+//! node ID.
 //!
-//! A node that lost its folder makes another incarnation and so gets another id: it can never speak
-//! for the log that it lost.
+//! A node that loses its directory creates a new incarnation and gets a new node ID, so it can never be mistaken for
+//! the owner of the lost log.
 
 use std::time::Duration;
 
 use dnc_consensus::Store;
-use dnc_core::catalog::{Change, Decision, NodeAddresses, Refusal};
+use dnc_core::catalog::{CatalogRejection, Change, Decision, NodeAddresses};
 use dnc_core::codec;
 use dnc_core::ids::NodeId;
-use dnc_core::release::{Release, TooOld};
+use dnc_core::release::{Release, ReleaseTooOldError};
 use dnc_data_dir::NODE_IDENTITY as IDENTITY;
 pub use dnc_data_dir::NodeIdentity as Identity;
 use dnc_meta_client::{CatalogCache, MetaClient, ProposeError};
@@ -18,12 +19,11 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{Error, Options};
 
-const INCARNATION: &[u8] = b"node/incarnation";
+const INCARNATION_KEY: &[u8] = b"node/incarnation";
 
-/// How long one attempt to join may take.
-const ATTEMPT: Duration = Duration::from_secs(5);
-/// Pause between attempts.
-const PAUSE: Duration = Duration::from_millis(500);
+/// Timeout of one attempt to join.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Why one attempt to join failed.
 #[derive(Debug, thiserror::Error)]
@@ -31,22 +31,22 @@ enum JoinError {
     #[error(transparent)]
     Propose(#[from] ProposeError),
     #[error("the meta group rejected this node: {0}")]
-    Refused(Refusal),
+    Rejected(CatalogRejection),
     #[error("the meta group returned an unexpected response")]
     Unexpected,
 }
 
-/// What an earlier start has written down.
-pub fn remembered(store: &Store) -> Result<Option<Identity>, Error> {
+/// Loads the identity saved by an earlier run, if any.
+pub fn load(store: &Store) -> Result<Option<Identity>, Error> {
     match store.local_get(IDENTITY)? {
-        Some(bytes) => Ok(Some(codec::open(&bytes)?)),
+        Some(bytes) => Ok(Some(codec::decode_stored(&bytes)?)),
         None => Ok(None),
     }
 }
 
-/// Joins the cluster that the meta group speaks for, and writes down who we are in it.
+/// Joins the meta group's cluster and saves the assigned identity.
 ///
-/// Waits for as long as the meta group does not answer: a node may be started before it.
+/// Retries until the meta group responds, because a node may be started first.
 pub async fn join(
     store: &Store,
     options: &Options,
@@ -56,17 +56,19 @@ pub async fn join(
 ) -> Result<Identity, Error> {
     let incarnation = incarnation(store, options)?;
     loop {
-        let founded = cache.wait_for(ATTEMPT, |catalog| catalog.founding.is_some()).await;
-        if let Ok(known) = founded {
-            let founding = known.catalog.founding.as_ref().expect("waited for it");
-            meta.set_cluster(founding.cluster);
+        let bootstrapped = cache.wait_for(ATTEMPT_TIMEOUT, |catalog| catalog.bootstrap.is_some()).await;
+        if let Ok(snapshot) = bootstrapped {
+            let bootstrap = snapshot.catalog.bootstrap.as_ref().expect("waited for it");
+            meta.set_cluster(bootstrap.cluster);
             match register(options, incarnation, meta).await {
                 Ok(node) => {
-                    let identity = Identity { cluster: founding.cluster, node };
+                    let identity = Identity { cluster: bootstrap.cluster, node };
                     store.local_put_sync(IDENTITY, &codec::encode(&identity))?;
                     return Ok(identity);
                 }
-                Err(JoinError::Refused(Refusal::OldRelease { cluster, .. })) => return Err(TooOld { cluster }.into()),
+                Err(JoinError::Rejected(CatalogRejection::OldRelease { cluster, .. })) => {
+                    return Err(ReleaseTooOldError { cluster }.into());
+                }
                 Err(error) => tracing::warn!(%error, "failed to join the cluster; retrying"),
             }
         } else {
@@ -74,12 +76,13 @@ pub async fn join(
         }
         tokio::select! {
             () = stop.cancelled() => return Err(Error::Stopped),
-            () = tokio::time::sleep(PAUSE) => {}
+            () = tokio::time::sleep(RETRY_DELAY) => {}
         }
     }
 }
 
-/// Tells the meta group where this node listens now; ends when it knows, or when this is no node of its any more.
+/// Reports this node's current addresses to the meta group. Retries until the meta group accepts them or rejects the
+/// node.
 pub async fn announce(
     store: Store,
     options: Options,
@@ -92,19 +95,21 @@ pub async fn announce(
         incarnation: incarnation(&store, &options)?,
         addresses: addresses(&options),
         zone: options.zone.clone(),
-        runs: Release::ours(),
+        release: Release::current(),
     };
     loop {
         match propose(&change, &meta).await {
             Ok(_) => return Ok(()),
-            Err(JoinError::Refused(Refusal::UnknownNode(node))) => return Err(Error::LetGo(node)),
-            Err(JoinError::Refused(Refusal::OldRelease { cluster, .. })) => return Err(TooOld { cluster }.into()),
-            Err(JoinError::Propose(ProposeError::Rejected(why))) => return Err(Error::NotHeard(why)),
+            Err(JoinError::Rejected(CatalogRejection::UnknownNode(node))) => return Err(Error::Removed(node)),
+            Err(JoinError::Rejected(CatalogRejection::OldRelease { cluster, .. })) => {
+                return Err(ReleaseTooOldError { cluster }.into());
+            }
+            Err(JoinError::Propose(ProposeError::Rejected(reason))) => return Err(Error::RejectedByVoters(reason)),
             Err(error) => tracing::debug!(%error, "failed to announce this node's addresses; retrying"),
         }
         tokio::select! {
             () = stop.cancelled() => return Ok(()),
-            () = tokio::time::sleep(PAUSE) => {}
+            () = tokio::time::sleep(RETRY_DELAY) => {}
         }
     }
 }
@@ -114,16 +119,16 @@ async fn register(options: &Options, incarnation: u128, meta: &MetaClient) -> Re
         incarnation,
         addresses: addresses(options),
         zone: options.zone.clone(),
-        runs: Release::ours(),
+        release: Release::current(),
     };
     propose(&change, meta).await
 }
 
-/// Proposes what is decided with a node's id.
+/// Proposes a catalog change whose result is a node ID.
 async fn propose(change: &Change, meta: &MetaClient) -> Result<NodeId, JoinError> {
-    match meta.propose(change, ATTEMPT).await? {
+    match meta.propose(change, ATTEMPT_TIMEOUT).await? {
         Decision::Node { id, .. } => Ok(id),
-        Decision::Refused(refusal) => Err(JoinError::Refused(refusal)),
+        Decision::Refused(rejection) => Err(JoinError::Rejected(rejection)),
         _ => Err(JoinError::Unexpected),
     }
 }
@@ -132,15 +137,15 @@ fn addresses(options: &Options) -> NodeAddresses {
     NodeAddresses { service: options.advertise.clone(), raft: options.advertise_raft.clone() }
 }
 
-/// Made once with the data folder.
+/// Returns the data directory's random ID, and creates it on first use.
 pub fn incarnation(store: &Store, options: &Options) -> Result<u128, Error> {
-    if let Some(bytes) = store.local_get(INCARNATION)? {
-        return Ok(codec::open(&bytes)?);
+    if let Some(bytes) = store.local_get(INCARNATION_KEY)? {
+        return Ok(codec::decode_stored(&bytes)?);
     }
-    let made = match dnc_planted::is(Bug::ReuseNodeId) {
+    let generated = match dnc_planted::is(Bug::ReuseNodeId) {
         true => u128::from(xxhash_rust::xxh3::xxh3_64(options.advertise.as_bytes())),
         false => uuid::Uuid::new_v4().as_u128(),
     };
-    store.local_put_sync(INCARNATION, &codec::encode(&made))?;
-    Ok(made)
+    store.local_put_sync(INCARNATION_KEY, &codec::encode(&generated))?;
+    Ok(generated)
 }

@@ -1,10 +1,10 @@
-//! A storage node: holds replicas of shards and answers what they know of numbers.
+//! A storage node, which hosts shard replicas and serves phone number lookups from them.
 //!
-//! Start at [`run`]: it opens the store, learns who this node is, starts a replica for each shard
-//! that the catalog places here, and serves routers. [`shard`] is what a replica is; `service` is
-//! what routers ask of it. A node never talks to another node but through consensus, never decides
-//! what the catalog says, and never judges: verdicts are made by routers. When its data is damaged it gives it up and comes
-//! back as another node: `repair`.
+//! Start at [`run`]: it opens the store, establishes the node's identity, starts a replica of each shard that the
+//! catalog (the cluster metadata) places on this node, and serves routers. [`shard`] implements a replica, and
+//! `service` implements the RPCs. A node talks to other nodes only through Raft. It never decides the catalog's
+//! content, and it leaves verdicts to routers. If its data is corrupt, it discards the data and rejoins with a new ID
+//! (see `repair`).
 
 mod background;
 mod card;
@@ -27,6 +27,6 @@ mod testing;
 
 pub use self::card::CERTIFICATE;
 pub use self::error::Error;
-pub use self::hosting::{Hosting, wanted};
+pub use self::hosting::{Hosting, wanted_versions};
 pub use self::options::{Listeners, Options, ScrubOptions};
 pub use self::run::run;

@@ -1,4 +1,4 @@
-//! What an operator can set on a node.
+//! Node configuration.
 
 use std::path::PathBuf;
 
@@ -10,45 +10,45 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
-    /// Folder for everything that the node keeps.
+    /// Directory for all of the node's data.
     pub data_dir: PathBuf,
-    /// `host:port` at which routers reach it.
+    /// `host:port` at which routers reach this node.
     pub advertise: String,
-    /// `host:port` at which the other replicas of its shards reach it.
+    /// `host:port` at which other nodes reach this node for Raft traffic.
     pub advertise_raft: String,
     /// Failure zone: replicas of a shard are spread over zones.
     pub zone: String,
     /// Service addresses of the meta voters, each `host:port`.
     pub meta: Vec<String>,
-    /// Most requests of routers in flight at once; more are refused with RESOURCE_EXHAUSTED.
+    /// Maximum number of router requests in flight. Further requests are rejected with RESOURCE_EXHAUSTED.
     pub max_in_flight: usize,
-    /// When the disk counts as full or stalled: then the node leaves leading and writing to others.
+    /// Thresholds for a full or stalled disk, at which the node transfers its leaderships and stops writing.
     pub disk: DiskOptions,
-    /// How often, and how fast, all that is stored is read to find damage.
+    /// Interval and rate of the checksum scan that detects corruption.
     pub scrub: ScrubOptions,
-    /// Raft's times and limits.
+    /// Raft timeouts and limits.
     pub raft: HostOptions,
 }
 
-/// How all that is stored is read in the background, to find damage before somebody needs what it hit.
+/// Settings of the background checksum scan, which finds corrupt data before a request needs it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ScrubOptions {
-    /// From the end of one reading to the beginning of the next, in seconds; 0 for never. The first begins at a random time
-    /// within it.
+    /// Seconds from the end of one scan to the start of the next; 0 disables scans. The first scan starts at a random
+    /// time within the interval.
     pub interval_s: u64,
-    /// MiB that are read in a second at most.
+    /// Maximum read rate, in MiB per second.
     pub mib_per_s: u64,
 }
 
-/// Sockets that the node listens on, bound by the caller, so that a taken port is the caller's error.
+/// The node's listening sockets. The caller binds them, so it handles the error if a port is in use.
 #[derive(Debug)]
 pub struct Listeners {
     /// For routers.
     pub service: std::net::TcpListener,
-    /// For the other replicas.
+    /// For Raft traffic from other nodes.
     pub raft: std::net::TcpListener,
-    /// How both are secured, and the connections that the node opens.
+    /// TLS configuration for both listeners and for outgoing connections.
     pub tls: Tls,
 }
 
@@ -81,7 +81,7 @@ impl Default for ScrubOptions {
 // === impl Listeners ===
 
 impl Listeners {
-    /// The same sockets once more: each life of a node listens on them.
+    /// Duplicates the sockets, so that the node can restart within the same process.
     pub fn try_clone(&self) -> std::io::Result<Listeners> {
         Ok(Listeners { service: self.service.try_clone()?, raft: self.raft.try_clone()?, tls: self.tls.clone() })
     }

@@ -1,17 +1,17 @@
-//! Where the other nodes are: the catalog says, and may say otherwise tomorrow.
+//! Resolves the Raft addresses of other nodes.
 
 use dnc_consensus::Peers;
 use dnc_meta_client::CatalogCache;
 use dnc_tls::{Role, Tls};
 
-/// Looks addresses up in the catalog, each time anew.
+/// Looks up addresses in the current catalog on every call, because they can change.
 pub struct CatalogPeers(pub CatalogCache, pub Tls);
 
 impl Peers for CatalogPeers {
     fn address(&self, node: dnc_consensus::NodeId) -> Option<String> {
-        let known = self.0.get();
-        let address = &known.catalog.nodes.get(&node)?.addresses.raft;
-        // One that is retired has none any more.
+        let snapshot = self.0.get();
+        let address = &snapshot.catalog.nodes.get(&node)?.addresses.raft;
+        // A retired node has an empty address.
         (!address.is_empty()).then(|| address.clone())
     }
 

@@ -1,14 +1,15 @@
-//! What a node does about damage in its data: it asks to be let go, gives its data up, and comes back as another node.
+//! Recovery from corruption: the node requests approval to discard its data, moves the data aside, and rejoins with a
+//! new ID.
 //!
-//! Nothing is repaired in place: all replicas share the files of one store, so damage cannot be confined to one of them,
-//! and a replica that forgot what it promised must never vote as the one that promised it. A new id never promised
-//! anything. Until the meta group lets it go, the node serves what it can read.
+//! Nothing is repaired in place. All replicas share the files of one store, so corruption cannot be confined to one of
+//! them. And a replica that has lost Raft votes or log entries must never vote under its old ID, whereas a new ID has
+//! made no promises. Until the meta group approves, the node serves the data that it can still read.
 
 use std::path::Path;
 use std::time::Duration;
 
 use dnc_consensus::Host;
-use dnc_core::catalog::{Catalog, Change, Decision, Refusal, Repair};
+use dnc_core::catalog::{Catalog, CatalogRejection, Change, Decision, RepairState};
 use dnc_core::ids::NodeId;
 use dnc_meta_client::{CatalogCache, MetaClient, ProposeError};
 use jiff::Timestamp;
@@ -16,19 +17,19 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use crate::Error;
-use crate::card::Card;
+use crate::card::NodeCard;
 
-/// How long one attempt may take.
-const ATTEMPT: Duration = Duration::from_secs(5);
-/// Pause between attempts.
-const PAUSE: Duration = Duration::from_millis(500);
-/// It is said again this often that the node still waits.
-const REMIND: Duration = Duration::from_secs(60);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+/// How often to log that the node is still waiting.
+const REMINDER_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Waits until damage is found here, until the meta group knows of some that an earlier life has found, or until shards
-/// of this node were recovered without it; and then until the node may give its data up. For ever, if all is well.
-pub async fn attend(
-    mut damage: watch::Receiver<Option<String>>,
+/// Returns when this node must discard its data and has approval to do so. Never returns on a healthy node.
+///
+/// The triggers are corruption found in this run, corruption reported by an earlier run, and a recovery of this node's
+/// shards without it.
+pub async fn wait_until_discardable(
+    mut corruption: watch::Receiver<Option<String>>,
     incarnation: u128,
     node: NodeId,
     host: Host,
@@ -36,48 +37,49 @@ pub async fn attend(
     cache: CatalogCache,
 ) {
     tokio::select! {
-        what = first(&mut damage) => found_damage(node, &what),
-        () = until(&cache, |catalog| catalog.moves.repairs.contains_key(&node)) => {
+        details = wait_for_corruption(&mut corruption) => log_corruption(node, &details),
+        () = wait_for_catalog(&cache, |catalog| catalog.moves.repairs.contains_key(&node)) => {
             tracing::warn!(node, "this node found corrupt data before it restarted");
         }
-        () = until(&cache, |catalog| catalog.recoveries.gave_up(node)) => {
+        () = wait_for_catalog(&cache, |catalog| catalog.recoveries.is_declared_lost(node)) => {
             tracing::error!(
                 node,
                 "this node's shards were recovered without it; it will discard its data and rejoin with a new ID"
             );
         }
     }
-    // A leader that cannot read its log brings nobody up to date.
+    // A leader that cannot read its log cannot catch up its followers.
     host.hand_over().await;
-    let_go(incarnation, &meta, &cache).await;
+    request_discard(incarnation, &meta, &cache).await;
 }
 
-/// The first damage, once there is some.
-async fn first(damage: &mut watch::Receiver<Option<String>>) -> String {
-    let found = damage.wait_for(Option::is_some).await.ok().and_then(|found| found.clone());
+/// Waits until the store finds corruption, and returns its description.
+async fn wait_for_corruption(corruption: &mut watch::Receiver<Option<String>>) -> String {
+    let found = corruption.wait_for(Option::is_some).await.ok().and_then(|found| found.clone());
     match found {
-        Some(what) => what,
-        // The store is gone, and so is the node.
+        Some(details) => details,
+        // The store was dropped, so the node is shutting down.
         None => std::future::pending().await,
     }
 }
 
-/// Damage was found in what this node holds: said once, and counted.
-pub fn found_damage(node: NodeId, what: &str) {
+/// Logs and counts the corruption that `what` describes.
+pub fn log_corruption(node: NodeId, what: &str) {
     metrics::counter!("dnc_node_damage_total", "node" => node.to_string()).increment(1);
     tracing::error!(node, what, "found corrupt data on this node; requesting automatic replacement");
 }
 
-/// Asks the meta group to let the node of this data folder go, and returns when it does, or when nobody knows it any more.
-pub async fn let_go(incarnation: u128, meta: &MetaClient, cache: &CatalogCache) {
-    let Some((node, reported)) = report(incarnation, meta).await else { return };
+/// Requests approval to discard the data directory identified by `incarnation`. Returns when the meta group approves,
+/// or if it no longer knows the node.
+pub async fn request_discard(incarnation: u128, meta: &MetaClient, cache: &CatalogCache) {
+    let Some((node, report_revision)) = report_corruption(incarnation, meta).await else { return };
     tracing::warn!(node, "waiting for approval to discard this node's data");
-    // A catalog that is older than the report says nothing.
-    let waiting = until(cache, |catalog| {
-        catalog.revision >= reported && catalog.moves.repairs.get(&node) != Some(&Repair::Waiting)
+    // Ignore catalogs that predate the report.
+    let approval = wait_for_catalog(cache, |catalog| {
+        catalog.revision >= report_revision && catalog.moves.repairs.get(&node) != Some(&RepairState::Waiting)
     });
-    tokio::pin!(waiting);
-    while tokio::time::timeout(REMIND, &mut waiting).await.is_err() {
+    tokio::pin!(approval);
+    while tokio::time::timeout(REMINDER_INTERVAL, &mut approval).await.is_err() {
         tracing::warn!(
             node,
             "still waiting for approval: a shard would lose its quorum, a plan is running, or another node is \
@@ -86,47 +88,47 @@ pub async fn let_go(incarnation: u128, meta: &MetaClient, cache: &CatalogCache) 
     }
 }
 
-/// Moves the data aside. Blocks.
-pub fn give_up(card: Card, folder: &Path) -> Result<(), Error> {
-    let at = Timestamp::now().strftime("%Y%m%dT%H%M%SZ").to_string();
-    card.give_up(folder, &at).map_err(Error::Card)?;
-    tracing::warn!(folder = %folder.display(), kept = format!("damaged-{at}"), "moved the corrupt data aside");
+/// Moves the corrupt data aside. Blocks on disk I/O.
+pub fn quarantine(card: NodeCard, dir: &Path) -> Result<(), Error> {
+    let timestamp = Timestamp::now().strftime("%Y%m%dT%H%M%SZ").to_string();
+    card.quarantine(dir, &timestamp).map_err(Error::Card)?;
+    tracing::warn!(folder = %dir.display(), kept = format!("damaged-{timestamp}"), "moved the corrupt data aside");
     Ok(())
 }
 
-/// Tells the meta group that this node takes the place of the one that gave its data up.
-pub async fn succeed(damaged: u128, incarnation: u128, meta: &MetaClient) {
+/// Notifies the meta group that this node replaces the one that discarded its data.
+pub async fn register_replacement(old_incarnation: u128, incarnation: u128, meta: &MetaClient) {
     loop {
-        match meta.propose(&Change::Succeed { damaged, incarnation }, ATTEMPT).await {
-            // It was retired or succeeded without us: we are a node like any other.
-            Ok(Decision::Refused(why @ (Refusal::NoRepair(_) | Refusal::UnknownFolder))) => {
+        match meta.propose(&Change::RecordSuccessor { damaged: old_incarnation, incarnation }, ATTEMPT_TIMEOUT).await {
+            // The old node was already retired or replaced, so continue as an ordinary new node.
+            Ok(Decision::Refused(why @ (CatalogRejection::NoRepair(_) | CatalogRejection::UnknownDataDir))) => {
                 tracing::warn!(%why, "there is no corrupt node to replace; continuing as a new node");
                 return;
             }
-            // Said once more it may be taken; not said, the other's replicas would be missed for ever.
+            // A retry may succeed. Without one, the old node's replicas would never be rebuilt.
             Ok(Decision::Refused(why)) => tracing::warn!(%why, "failed to replace the corrupt node; retrying"),
             Ok(_) => return,
             Err(error) => tracing::warn!(%error, "failed to replace the corrupt node; retrying"),
         }
-        sleep(PAUSE).await;
+        sleep(RETRY_DELAY).await;
     }
 }
 
-/// Says that there is damage, until the meta group knows. The node's id, and the catalog's revision that has it; none if
-/// nobody counts on the node any more.
-async fn report(incarnation: u128, meta: &MetaClient) -> Option<(NodeId, u64)> {
+/// Reports corruption, retrying until the meta group has recorded it. Returns the node ID and the catalog revision of
+/// the report, or `None` if the node is no longer a member.
+async fn report_corruption(incarnation: u128, meta: &MetaClient) -> Option<(NodeId, u64)> {
     loop {
-        match meta.propose(&Change::ReportDamage { incarnation }, ATTEMPT).await {
+        match meta.propose(&Change::ReportDamage { incarnation }, ATTEMPT_TIMEOUT).await {
             Ok(Decision::Node { id, revision }) => return Some((id, revision)),
-            Ok(Decision::Refused(Refusal::UnknownFolder)) => return None,
+            Ok(Decision::Refused(CatalogRejection::UnknownDataDir)) => return None,
             Ok(other) => tracing::error!(?other, "unexpected response to the corruption report; retrying"),
             Err(ProposeError::Rejected(why)) => tracing::error!(why, "corruption report rejected; retrying"),
             Err(error) => tracing::warn!(%error, "failed to report the corruption; retrying"),
         }
-        sleep(PAUSE).await;
+        sleep(RETRY_DELAY).await;
     }
 }
 
-async fn until(cache: &CatalogCache, fits: impl Fn(&Catalog) -> bool) {
-    while cache.wait_for(REMIND, &fits).await.is_err() {}
+async fn wait_for_catalog(cache: &CatalogCache, predicate: impl Fn(&Catalog) -> bool) {
+    while cache.wait_for(REMINDER_INTERVAL, &predicate).await.is_err() {}
 }

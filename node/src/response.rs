@@ -1,78 +1,84 @@
-//! What a node says of its replicas, as messages. Pure.
+//! Conversions between replica state and protobuf messages. No I/O.
 
-mod answers;
+mod builder;
 
 use std::collections::BTreeMap;
 
-use dnc_consensus::{Brief, LogPosition, Membership, MembershipChange, Tail};
+use dnc_consensus::{GroupSummary, LogPosition, Membership, MembershipChange, Tail};
 use dnc_core::catalog::Catalog;
 use dnc_core::ids::{NodeId, RegistryId, VersionId};
 use dnc_proto::internal as wire;
 use dnc_proto::internal::change_group_request::Change;
 
-pub use self::answers::{Answer, Answers};
+pub use self::builder::{ResponseBuilder, ShardResult};
 use crate::shard::Shard;
 
-/// A position in a log.
-pub fn position(at: LogPosition) -> wire::LogPosition {
-    wire::LogPosition { term: at.term, index: at.index }
+/// Converts a log position to its protobuf form.
+pub fn position_to_proto(position: LogPosition) -> wire::LogPosition {
+    wire::LogPosition { term: position.term, index: position.index }
 }
 
-/// A position that somebody names.
-pub fn named(at: wire::LogPosition) -> LogPosition {
-    LogPosition { term: at.term, index: at.index }
+/// Converts a log position from its protobuf form.
+pub fn position_from_proto(position: wire::LogPosition) -> LogPosition {
+    LogPosition { term: position.term, index: position.index }
 }
 
-/// Where a replica stands: the end of its log, who leads and under which lease, and the newest barrier. All of it is read
-/// before the answer is made, which may show more than this says, never less. Who belongs to the group is left out under a lease
-/// that suffices to whoever asks: nobody counts the answers then.
-pub fn standing(tail: &Tail, brief: Brief, barrier: u64, leases: bool) -> wire::Standing {
-    let counts = !(leases && brief.leased);
-    let membership = tail.membership.as_deref().filter(|_| counts);
+/// Builds a replica's status for a check response: its last log position, the leader and its lease, and `barrier`, the
+/// newest catalog revision announced in its log.
+///
+/// The status is read before the lookup, so the result may be newer than the status but never older. The membership is
+/// omitted if the replica holds a lease and the router accepts lease reads, because the router then needs no quorum.
+pub fn replica_status(tail: &Tail, raft: GroupSummary, barrier: u64, accepts_leases: bool) -> wire::Standing {
+    let needs_quorum = !(accepts_leases && raft.has_lease);
+    let membership = tail.membership.as_deref().filter(|_| needs_quorum);
     wire::Standing {
-        last: tail.last.map(position),
-        membership_at: tail.membership_at.filter(|_| counts).map(position),
+        last: tail.last.map(position_to_proto),
+        membership_at: tail.membership_at.filter(|_| needs_quorum).map(position_to_proto),
         membership: membership.map_or_else(Vec::new, voter_sets),
         barrier,
-        leader: brief.leader.unwrap_or(0),
-        applied: brief.applied.map(position),
-        leased: brief.leased,
-        generation: brief.generation,
+        leader: raft.leader.unwrap_or(0),
+        applied: raft.applied.map(position_to_proto),
+        leased: raft.has_lease,
+        generation: raft.generation,
     }
 }
 
-/// Who belongs to a group, as a replica knows it. The tail is read before `committed`: what was committed then is now.
-pub fn group(
+/// Describes a Raft group's membership as a replica sees it. Read `tail` before `committed`; an entry that was
+/// committed then is still committed.
+pub fn group_to_proto(
     tail: Tail,
-    leads: bool,
+    is_leader: bool,
     committed: Option<LogPosition>,
     matched: BTreeMap<NodeId, Option<LogPosition>>,
 ) -> wire::Group {
     let membership = tail.membership.unwrap_or_default();
     wire::Group {
-        leads,
+        leads: is_leader,
         voters: voter_sets(&membership),
         learners: membership.learners.iter().copied().collect(),
         committed: tail.membership_at.is_some() && tail.membership_at <= committed,
-        membership_at: tail.membership_at.map(position),
-        matched: matched.into_iter().map(|(node, at)| wire::Matched { node, at: at.map(position) }).collect(),
+        membership_at: tail.membership_at.map(position_to_proto),
+        matched: matched
+            .into_iter()
+            .map(|(node, position)| wire::Matched { node, at: position.map(position_to_proto) })
+            .collect(),
     }
 }
 
-/// The change of a membership that is asked for; of a leader, who is to lead.
-pub fn change(asked: Change) -> Result<MembershipChange, NodeId> {
-    Ok(match asked {
+/// Converts a requested membership change. For a leadership transfer, returns the new leader as `Err`.
+pub fn change_from_proto(change: Change) -> Result<MembershipChange, NodeId> {
+    Ok(match change {
         Change::AddLearner(node) => MembershipChange::AddLearner(node),
         Change::RemoveLearner(node) => MembershipChange::RemoveLearner(node),
         Change::Voters(voters) => MembershipChange::SetVoters(voters.nodes.into_iter().collect()),
         Change::FinishJoint(_) => MembershipChange::FinishJoint,
-        Change::Leader(to) => return Err(to),
+        Change::Leader(leader) => return Err(leader),
     })
 }
 
-/// What a replica holds of a version.
-pub fn version_of(shard: &Shard, registry: RegistryId, version: VersionId) -> wire::ShardVersion {
-    let seal = shard.seal_of(registry, version);
+/// Reports whether a replica has a list version in memory, with its checksum and size.
+pub fn version_status(shard: &Shard, registry: RegistryId, version: VersionId) -> wire::ShardVersion {
+    let seal = shard.resident_seal(registry, version);
     wire::ShardVersion {
         shard: shard.id().0,
         ready: seal.is_some(),
@@ -81,10 +87,10 @@ pub fn version_of(shard: &Shard, registry: RegistryId, version: VersionId) -> wi
     }
 }
 
-/// Whether the versions that checks are judged by are resident.
-pub fn has_view(shard: &Shard, catalog: &Catalog) -> bool {
+/// Whether the replica has every active list version in memory.
+pub fn has_active_versions(shard: &Shard, catalog: &Catalog) -> bool {
     let active = catalog.registries.values().filter_map(|registry| Some((registry.id, registry.active?)));
-    active.into_iter().all(|(registry, version)| shard.seal_of(registry, version).is_some())
+    active.into_iter().all(|(registry, version)| shard.resident_seal(registry, version).is_some())
 }
 
 fn voter_sets(membership: &Membership) -> Vec<wire::VoterSet> {

@@ -1,206 +1,221 @@
-//! A node from start to stop.
+//! The node's lifecycle: startup, in-process restarts and shutdown.
+//!
+//! A *session* lasts from opening the store to closing it. The *card* is a file that identifies the node even if the
+//! store is corrupt.
 
 use std::collections::HashMap;
 use std::path::Path;
 use std::time::Duration;
 
-use dnc_consensus::{ClusterId, Disk, DiskOptions, Host, Store};
+use dnc_consensus::{ClusterId, DiskMonitor, DiskOptions, Host, Store};
 use dnc_core::ids::NodeId;
 use dnc_data_dir::Owner;
-use dnc_meta_client::{CatalogCache, MetaClient, heavily};
+use dnc_meta_client::{CatalogCache, MetaClient, run_blocking};
 use dnc_tls::Tls;
 use futures::future::BoxFuture;
 use tokio::sync::watch;
 use tokio::task::{Id, JoinSet};
 use tokio_util::sync::CancellationToken;
 
-use crate::card::{Card, State};
+use crate::card::{DataState, NodeCard};
 use crate::identity::{self, Identity};
 use crate::peers::CatalogPeers;
 use crate::{Error, Hosting, Listeners, Options, catalog_copy, gauges, repair, scrub, service};
 
-/// How long stopping may take.
-const STOP_LIMIT: Duration = Duration::from_secs(5);
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What runs beside the servers. None of it ends before the node stops.
+/// Background tasks, none of which may exit before the node stops.
 struct Tasks {
     tasks: JoinSet<()>,
     names: HashMap<Id, &'static str>,
     stop: CancellationToken,
 }
 
-/// How one life of a node ended: it can have several, each under an id of its own.
-enum End {
-    /// It was told to stop.
+/// How a session ended. A later session in the same process may have a different node ID.
+enum SessionEnd {
+    /// Shutdown was requested.
     Stopped,
-    /// Its store takes no writes any more, and will once it is opened anew.
-    Anew,
-    /// Its data is damaged, or gone.
-    Damaged {
-        /// Whose it is.
-        card: Card,
-        /// The meta group has let it go.
-        let_go: bool,
+    /// The store rejects writes until it is reopened.
+    Reopen,
+    /// The data is corrupt or missing.
+    Corrupt {
+        /// Identifies the node that owns the data.
+        card: NodeCard,
+        /// Whether the meta group has approved discarding the data.
+        discard_approved: bool,
     },
 }
 
-/// Runs a node until it is told to stop. `ready` becomes true once all its replicas answer, or all but
-/// some that could not be started repeatedly; `disk` says how its disk is. The data folder must be a node's: see [`owner`].
+/// Runs a node until `stop` is canceled. `ready` becomes true once all replicas are serving, except those that
+/// repeatedly failed to start. `disk` reports the disk's health. The data directory must belong to a node: see
+/// [`Owner`].
 pub fn run(
     options: Options,
     listeners: Listeners,
-    disk: Disk,
+    disk: DiskMonitor,
     ready: watch::Sender<bool>,
     stop: CancellationToken,
 ) -> BoxFuture<'static, Result<(), Error>> {
-    // Boxed, so that the code of all that this does is made in this crate, once, and not in each that calls it.
-    Box::pin(run_on(options, listeners, disk, ready, stop))
+    // Boxed, so that the future is compiled once in this crate instead of in every calling crate.
+    Box::pin(run_sessions(options, listeners, disk, ready, stop))
 }
 
-async fn run_on(
+async fn run_sessions(
     options: Options,
     listeners: Listeners,
-    disk: Disk,
+    disk: DiskMonitor,
     ready: watch::Sender<bool>,
     stop: CancellationToken,
 ) -> Result<(), Error> {
-    check(&options)?;
+    validate_options(&options)?;
     loop {
-        let ended = live(&options, listeners.try_clone()?, &disk, &ready, &stop).await?;
+        let exit = run_session(&options, listeners.try_clone()?, &disk, &ready, &stop).await?;
         ready.send_replace(false);
-        let (card, let_go) = match ended {
-            End::Stopped => return Ok(()),
-            End::Anew => continue,
-            End::Damaged { card, let_go } => (card, let_go),
+        let (card, discard_approved) = match exit {
+            SessionEnd::Stopped => return Ok(()),
+            SessionEnd::Reopen => continue,
+            SessionEnd::Corrupt { card, discard_approved } => (card, discard_approved),
         };
-        if !let_go && stop.run_until_cancelled(be_let_go(&options, &card, &listeners.tls)).await.is_none() {
+        if !discard_approved
+            && stop.run_until_cancelled(wait_for_discard_approval(&options, &card, &listeners.tls)).await.is_none()
+        {
             return Ok(());
         }
-        heavily(|| repair::give_up(card, &options.data_dir))?;
+        run_blocking(|| repair::quarantine(card, &options.data_dir))?;
     }
 }
 
-/// Waits until the node of a store that does not run may give its data up.
-async fn be_let_go(options: &Options, card: &Card, tls: &Tls) {
-    let meta = MetaClient::over(tls.clone(), options.meta.clone());
+/// Waits for approval to discard the data of a node whose store is not open.
+async fn wait_for_discard_approval(options: &Options, card: &NodeCard, tls: &Tls) {
+    let meta = MetaClient::with_tls(tls.clone(), options.meta.clone());
     let (cache, stop) = (CatalogCache::new(), CancellationToken::new());
     let _guard = stop.clone().drop_guard();
     meta.set_cluster(card.cluster);
-    let following = tokio::spawn(dnc_meta_client::follow(meta.clone(), cache.clone(), stop.clone()));
-    repair::let_go(card.incarnation, &meta, &cache).await;
+    let catalog_watch = tokio::spawn(dnc_meta_client::follow(meta.clone(), cache.clone(), stop.clone()));
+    repair::request_discard(card.incarnation, &meta, &cache).await;
     stop.cancel();
-    following.await.ok();
+    catalog_watch.await.ok();
 }
 
-/// One life of the node: from the opening of its store until it is told to stop, or finds that its data is damaged.
-async fn live(
+/// Opens the store and runs the node until it is stopped, must reopen the store, or finds corruption.
+async fn run_session(
     options: &Options,
     listeners: Listeners,
-    disk: &Disk,
+    disk: &DiskMonitor,
     ready: &watch::Sender<bool>,
     stop: &CancellationToken,
-) -> Result<End, Error> {
-    let folder = &options.data_dir;
-    let card = heavily(|| recall_card(folder)).map_err(Error::Card)?;
-    let lives = card.clone().filter(|card| card.state == State::Lives);
-    let Some(opened) = stop.run_until_cancelled(disk.open_store(folder, &options.disk)).await else {
-        return Ok(End::Stopped);
+) -> Result<SessionEnd, Error> {
+    let dir = &options.data_dir;
+    let card = run_blocking(|| load_card(dir)).map_err(Error::Card)?;
+    let card_in_use = card.clone().filter(|card| card.state == DataState::InUse);
+    let Some(opened) = stop.run_until_cancelled(disk.open_store(dir, &options.disk)).await else {
+        return Ok(SessionEnd::Stopped);
     };
     let store = match opened {
         Ok(store) => store,
-        Err(error) if error.is_damage() => return damaged(error.into(), lives),
+        Err(error) if error.is_corruption() => return handle_corruption(error.into(), card_in_use),
         Err(error) => return Err(error.into()),
     };
-    let (closing, damage) = (store.closing(), store.damage());
-    let lived = match (identity::remembered(&store), &lives) {
-        // The store was made anew just now.
+    let (closing, corruption) = (store.close_watcher(), store.corruption());
+    let result = match (identity::load(&store), &card_in_use) {
+        // The card identifies a node, but the store was only just created.
         (Ok(None), Some(card)) => {
             tracing::error!("the node's data is missing from its data directory; requesting automatic replacement");
             drop(store);
-            Ok(End::Damaged { card: card.clone(), let_go: false })
+            Ok(SessionEnd::Corrupt { card: card.clone(), discard_approved: false })
         }
-        (Ok(remembered), _) => {
-            Life { options, disk, ready, asked_to_stop: stop, card }.run(store, listeners, remembered).await
+        (Ok(saved_identity), _) => {
+            Session { options, disk, ready, shutdown: stop, card }.run(store, listeners, saved_identity).await
         }
         (Err(error), _) => {
             drop(store);
             Err(error)
         }
     };
-    let lived = match lived {
-        // Whatever it ended with: it is because of the damage, or does not matter beside it.
-        Err(error) if damage.borrow().is_some() => damaged(error, heavily(|| Card::read(folder)).map_err(Error::Card)?),
-        lived => lived,
+    let result = match result {
+        // The error was either caused by the corruption or matters less than it.
+        Err(error) if corruption.borrow().is_some() => {
+            handle_corruption(error, run_blocking(|| NodeCard::read(dir)).map_err(Error::Card)?)
+        }
+        result => result,
     };
-    if matches!(lived, Ok(End::Damaged { .. } | End::Anew)) && !closing.closed(STOP_LIMIT * 2).await {
+    if matches!(result, Ok(SessionEnd::Corrupt { .. } | SessionEnd::Reopen))
+        && !closing.wait_closed(STOP_TIMEOUT * 2).await
+    {
         return Err(Error::NotClosed);
     }
-    lived
+    result
 }
 
-/// The card of the folder, once what an earlier life was giving up is given up. Blocks.
-fn recall_card(folder: &Path) -> std::io::Result<Option<Card>> {
-    if let Some(card) = Card::read(folder)? {
-        card.finish(folder)?;
+/// Reads the card, after completing any interrupted move of corrupt data. Blocks on disk I/O.
+fn load_card(dir: &Path) -> std::io::Result<Option<NodeCard>> {
+    if let Some(card) = NodeCard::read(dir)? {
+        card.finish_quarantine(dir)?;
     }
-    Card::read(folder)
+    NodeCard::read(dir)
 }
 
-/// A store is damaged so that nothing can be done with it. Without its card nobody knows whose it was.
-fn damaged(error: Error, card: Option<Card>) -> Result<End, Error> {
-    let Some(card) = card.filter(|card| card.state == State::Lives) else { return Err(error) };
+/// Handles a store that is too corrupt to use. Returns `error` if there is no card to identify the node.
+fn handle_corruption(error: Error, card: Option<NodeCard>) -> Result<SessionEnd, Error> {
+    let Some(card) = card.filter(|card| card.state == DataState::InUse) else { return Err(error) };
     let error: &dyn std::error::Error = &error;
     tracing::error!(error, "this node's data is corrupt; requesting automatic replacement");
-    Ok(End::Damaged { card, let_go: false })
+    Ok(SessionEnd::Corrupt { card, discard_approved: false })
 }
 
-/// What one life of the node is made of.
-struct Life<'a> {
+/// The inputs of one session.
+struct Session<'a> {
     options: &'a Options,
-    disk: &'a Disk,
+    disk: &'a DiskMonitor,
     ready: &'a watch::Sender<bool>,
-    asked_to_stop: &'a CancellationToken,
-    /// As it was when the life began.
-    card: Option<Card>,
+    shutdown: &'a CancellationToken,
+    /// The card as it was when the session started.
+    card: Option<NodeCard>,
 }
 
-// === impl Life ===
+// === impl Session ===
 
-impl Life<'_> {
-    async fn run(self, store: Store, listeners: Listeners, remembered: Option<Identity>) -> Result<End, Error> {
-        let Life { options, disk, ready, asked_to_stop, .. } = self;
+impl Session<'_> {
+    async fn run(
+        self,
+        store: Store,
+        listeners: Listeners,
+        saved_identity: Option<Identity>,
+    ) -> Result<SessionEnd, Error> {
+        let Session { options, disk, ready, shutdown, .. } = self;
         let cache = CatalogCache::new();
-        let meta = MetaClient::over(listeners.tls.clone(), options.meta.clone());
-        catalog_copy::recall(&store, &cache)?;
-        if let Some(identity) = remembered {
+        let meta = MetaClient::with_tls(listeners.tls.clone(), options.meta.clone());
+        catalog_copy::load(&store, &cache)?;
+        if let Some(identity) = saved_identity {
             meta.set_cluster(identity.cluster);
         }
 
-        // Whatever ends first ends the rest. It is not cancelled with the caller's: leaderships are handed over before.
-        let (leaving, stop) = (asked_to_stop.child_token(), CancellationToken::new());
+        // The first component to exit cancels `stop`, which stops the rest. It is not a child of the caller's token,
+        // because leaderships must be transferred first.
+        let (draining, stop) = (shutdown.child_token(), CancellationToken::new());
         let _guard = stop.clone().drop_guard();
         let mut tasks = Tasks::new(stop.clone());
-        let following = dnc_meta_client::follow(meta.clone(), cache.clone(), stop.clone());
+        let catalog_watch = dnc_meta_client::follow(meta.clone(), cache.clone(), stop.clone());
         tasks.spawn("the catalog watch", async {
-            if let Err(why) = following.await {
+            if let Err(why) = catalog_watch.await {
                 tracing::error!(%why, "this node cannot join the cluster");
             }
         });
-        let identity = match remembered {
+        let identity = match saved_identity {
             Some(identity) => identity,
             None => tokio::select! {
-                joined = identity::join(&store, options, &meta, &cache, asked_to_stop) => joined?,
-                too_old = cache.too_old() => return Err(too_old.into()),
-                error = tasks.ended() => return Err(error),
+                joined = identity::join(&store, options, &meta, &cache, shutdown) => joined?,
+                too_old = cache.wait_until_too_old() => return Err(too_old.into()),
+                error = tasks.unexpected_exit() => return Err(error),
             },
         };
         let Identity { cluster, node } = identity;
         tracing::info!(node, cluster = %ClusterId(cluster), "node identity established");
-        let card = Card { cluster, incarnation: identity::incarnation(&store, options)?, state: State::Lives };
-        if asked_to_stop.run_until_cancelled(self.settle(&card, &meta)).await.transpose()?.is_none() {
-            return Ok(End::Stopped);
+        let card = NodeCard { cluster, incarnation: identity::incarnation(&store, options)?, state: DataState::InUse };
+        if shutdown.run_until_cancelled(self.update_card(&card, &meta)).await.transpose()?.is_none() {
+            return Ok(SessionEnd::Stopped);
         }
-        heavily(|| dnc_data_dir::write(&options.data_dir, Owner::Node(Some(node)), ClusterId(cluster)));
+        run_blocking(|| dnc_data_dir::write(&options.data_dir, Owner::Node(Some(node)), ClusterId(cluster)));
 
         let host = Host::new(
             store.clone(),
@@ -210,34 +225,40 @@ impl Life<'_> {
             options.raft.clone(),
         )?;
         let hosting = Hosting::default();
-        let attending = {
-            let attend =
-                repair::attend(store.damage(), card.incarnation, node, host.clone(), meta.clone(), cache.clone());
-            let (leaving, stop) = (leaving.clone(), stop.clone());
+        let repair_watch = {
+            let discardable = repair::wait_until_discardable(
+                store.corruption(),
+                card.incarnation,
+                node,
+                host.clone(),
+                meta.clone(),
+                cache.clone(),
+            );
+            let (draining, stop) = (draining.clone(), stop.clone());
             async move {
-                let let_go = stop.run_until_cancelled(attend).await.is_some();
-                leaving.cancel();
-                let_go
+                let discard_approved = stop.run_until_cancelled(discardable).await.is_some();
+                draining.cancel();
+                discard_approved
             }
         };
-        let anew = CancellationToken::new();
-        let beginning_anew = {
-            let (anew, leaving, stop) = (anew.clone(), leaving.clone(), stop.clone());
+        let reopen = CancellationToken::new();
+        let reopen_watch = {
+            let (reopen, draining, stop) = (reopen.clone(), draining.clone(), stop.clone());
             async move {
-                let is_due = stop.run_until_cancelled(anew.cancelled()).await.is_some();
-                if is_due {
+                let should_reopen = stop.run_until_cancelled(reopen.cancelled()).await.is_some();
+                if should_reopen {
                     tracing::info!(node, "disk space is available again; reopening the store");
-                    leaving.cancel();
+                    draining.cancel();
                 }
-                is_due
+                should_reopen
             }
         };
-        let leaving = leave(&leaving, &stop, ready, &host);
+        let draining = shut_down_gracefully(&draining, &stop, ready, &host);
         let serving = serve(
             options,
             listeners,
             disk.clone(),
-            anew,
+            reopen,
             ready.clone(),
             &stop,
             store,
@@ -248,39 +269,39 @@ impl Life<'_> {
             hosting.clone(),
             tasks,
         );
-        let serving = async { ending(&stop, serving.await) };
-        let (outcome, (), let_go, is_due) = tokio::join!(serving, leaving, attending, beginning_anew);
+        let serving = async { stop_all(&stop, serving.await) };
+        let (outcome, (), discard_approved, should_reopen) =
+            tokio::join!(serving, draining, repair_watch, reopen_watch);
         stop.cancel();
-        host.shutdown(STOP_LIMIT).await;
-        hosting.forget_all();
-        gauges::forget(node);
+        host.shutdown(STOP_TIMEOUT).await;
+        hosting.clear();
+        gauges::clear(node);
         match outcome {
-            _ if let_go => Ok(End::Damaged { card, let_go }),
-            _ if is_due && !asked_to_stop.is_cancelled() => Ok(End::Anew),
-            outcome => outcome.map(|()| End::Stopped),
+            _ if discard_approved => Ok(SessionEnd::Corrupt { card, discard_approved }),
+            _ if should_reopen && !shutdown.is_cancelled() => Ok(SessionEnd::Reopen),
+            outcome => outcome.map(|()| SessionEnd::Stopped),
         }
     }
 
-    /// Sees to it that the card beside the store says whose it is, and that the meta group knows whose place this node
-    /// takes, if it takes one.
-    async fn settle(&self, card: &Card, meta: &MetaClient) -> Result<(), Error> {
+    /// Writes the card if it has changed. If this node replaces a corrupt one, notifies the meta group first.
+    async fn update_card(&self, card: &NodeCard, meta: &MetaClient) -> Result<(), Error> {
         match &self.card {
-            Some(before) if before == card => return Ok(()),
-            Some(Card { state: State::Succeeded, incarnation, .. }) => {
-                repair::succeed(*incarnation, card.incarnation, meta).await;
+            Some(previous) if previous == card => return Ok(()),
+            Some(NodeCard { state: DataState::Quarantined, incarnation, .. }) => {
+                repair::register_replacement(*incarnation, card.incarnation, meta).await;
             }
             _ => {}
         }
-        heavily(|| card.write(&self.options.data_dir)).map_err(Error::Card)
+        run_blocking(|| card.write(&self.options.data_dir)).map_err(Error::Card)
     }
 }
 
-#[allow(clippy::too_many_arguments)] // The parts of one process, wired together once.
+#[allow(clippy::too_many_arguments)] // Wires up all components of the node.
 async fn serve(
     options: &Options,
     listeners: Listeners,
-    disk: Disk,
-    anew: CancellationToken,
+    disk: DiskMonitor,
+    reopen: CancellationToken,
     ready: watch::Sender<bool>,
     stop: &CancellationToken,
     store: Store,
@@ -292,84 +313,89 @@ async fn serve(
     mut tasks: Tasks,
 ) -> Result<(), Error> {
     let raft = host.serve(listeners.raft);
-    tasks.spawn("the catalog copy task", catalog_copy::keep(store.clone(), cache.clone(), stop.clone()));
+    tasks.spawn("the catalog copy task", catalog_copy::save_loop(store.clone(), cache.clone(), stop.clone()));
     tasks.spawn(
         "the replica hosting task",
-        hosting.clone().follow(host.clone(), identity.node, cache.clone(), ready, stop.clone()),
+        hosting.clone().reconcile_loop(host.clone(), identity.node, cache.clone(), ready, stop.clone()),
     );
-    tasks.spawn("the metrics task", gauges::keep(identity.node, hosting.clone(), cache.clone(), stop.clone()));
+    tasks.spawn("the metrics task", gauges::update_loop(identity.node, hosting.clone(), cache.clone(), stop.clone()));
     tasks.spawn(
         "the checksum scan task",
-        scrub::keep(identity.node, store.clone(), options.scrub.clone(), stop.clone()),
+        scrub::scan_loop(identity.node, store.clone(), options.scrub.clone(), stop.clone()),
     );
     tasks.spawn(
         "the disk monitor",
-        watch_disk(identity.node, host.clone(), disk.clone(), options.disk.clone(), anew, stop.clone()),
+        watch_disk(identity.node, host.clone(), disk.clone(), options.disk.clone(), reopen, stop.clone()),
     );
-    let outlived = cache.clone();
-    let announced = tokio::spawn(identity::announce(store, options.clone(), identity, meta, stop.clone()));
+    let level_watch = cache.clone();
+    let announce_task = tokio::spawn(identity::announce(store, options.clone(), identity, meta, stop.clone()));
     let served = service::serve(
         listeners.service,
         service::Service::new(identity, hosting, cache, disk, listeners.tls),
         options.max_in_flight,
         stop.clone(),
     );
-    let refused = async {
-        match announced.await {
+    let announce_failure = async {
+        match announce_task.await {
             Ok(Err(error)) => error,
             Err(error) if error.is_panic() => {
-                Error::Ended { what: "the address announcement task", why: error.to_string() }
+                Error::TaskExited { task: "the address announcement task", reason: error.to_string() }
             }
-            // The meta group knows where we are, or we are stopping: nothing more to wait for.
+            // The announcement succeeded, or the node is stopping.
             Ok(Ok(())) | Err(_) => std::future::pending().await,
         }
     };
     tokio::select! {
         served = served => served,
         raft = raft => raft.map_err(Error::from),
-        error = refused => Err(error),
-        too_old = outlived.too_old() => Err(too_old.into()),
-        error = tasks.ended() => Err(error),
+        error = announce_failure => Err(error),
+        too_old = level_watch.wait_until_too_old() => Err(too_old.into()),
+        error = tasks.unexpected_exit() => Err(error),
     }
 }
 
-/// Watches the disk for as long as the node runs. Says when its store should be opened `anew`.
+/// Monitors the disk until the node stops. Cancels `reopen` when the store should be reopened.
 async fn watch_disk(
     node: NodeId,
     host: Host,
-    disk: Disk,
+    disk: DiskMonitor,
     options: DiskOptions,
-    anew: CancellationToken,
+    reopen: CancellationToken,
     stop: CancellationToken,
 ) {
-    let tell = |ill: bool| {
-        metrics::gauge!("dnc_node_disk_ill", "node" => node.to_string()).set(f64::from(u8::from(ill)));
+    let set_gauge = |unhealthy: bool| {
+        metrics::gauge!("dnc_node_disk_ill", "node" => node.to_string()).set(f64::from(u8::from(unhealthy)));
     };
-    let who = format!("node {node}");
-    if stop.run_until_cancelled(disk.watch(&host, &who, &options, tell)).await.is_some() {
-        anew.cancel();
+    let process_name = format!("node {node}");
+    if stop.run_until_cancelled(disk.watch(&host, &process_name, &options, set_gauge)).await.is_some() {
+        reopen.cancel();
         stop.cancelled().await;
     }
 }
 
-/// Ends everything else too.
-fn ending<T>(stop: &CancellationToken, outcome: T) -> T {
+/// Stops all other components and passes `outcome` through.
+fn stop_all<T>(stop: &CancellationToken, outcome: T) -> T {
     stop.cancel();
     outcome
 }
 
-/// Waits until the node is to stop, says that it is not ready any more, hands its leaderships over, and stops the rest.
-async fn leave(asked_to_stop: &CancellationToken, stop: &CancellationToken, ready: &watch::Sender<bool>, host: &Host) {
+/// Waits for a shutdown request, then reports not ready, transfers leaderships and stops all components.
+async fn shut_down_gracefully(
+    shutdown: &CancellationToken,
+    stop: &CancellationToken,
+    ready: &watch::Sender<bool>,
+    host: &Host,
+) {
     tokio::select! {
         () = stop.cancelled() => return,
-        () = asked_to_stop.cancelled() => {}
+        () = shutdown.cancelled() => {}
     }
     ready.send_replace(false);
     host.hand_over().await;
     stop.cancel();
 }
 
-fn check(options: &Options) -> Result<(), Error> {
+fn validate_options(options: &Options) -> Result<(), Error> {
     let missing = [
         ("advertise", options.advertise.is_empty()),
         ("advertise_raft", options.advertise_raft.is_empty()),
@@ -379,7 +405,7 @@ fn check(options: &Options) -> Result<(), Error> {
         return Err(Error::Options(format!("the node setting {name} is required")));
     }
     if options.scrub.mib_per_s == 0 {
-        // It would never end, and nobody would notice.
+        // The checksum scan would silently never finish.
         return Err(Error::Options("scrub.mib_per_s must be at least 1".into()));
     }
     Ok(())
@@ -397,14 +423,14 @@ impl Tasks {
         self.names.insert(id, name);
     }
 
-    /// Returns when one has ended although the node is not told to stop: without it the node would be half alive.
-    async fn ended(&mut self) -> Error {
-        let ended = self.tasks.join_next_with_id().await;
-        let (id, why) = match ended {
+    /// Returns when a task exits before the node is stopped. The node would only partly work without it.
+    async fn unexpected_exit(&mut self) -> Error {
+        let exit = self.tasks.join_next_with_id().await;
+        let (id, reason) = match exit {
             Some(Ok((id, ()))) if !self.stop.is_cancelled() => (id, "the task returned".to_owned()),
             Some(Err(error)) => (error.id(), error.to_string()),
             Some(Ok(_)) | None => return std::future::pending().await,
         };
-        Error::Ended { what: self.names.get(&id).copied().unwrap_or_default(), why }
+        Error::TaskExited { task: self.names.get(&id).copied().unwrap_or_default(), reason }
     }
 }

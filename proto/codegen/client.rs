@@ -12,7 +12,7 @@ pub fn methods(operations: &[Operation]) -> Result<String> {
     let mut code = String::from("impl Client {\n");
     for operation in operations {
         if !(operation.is_stream() || operation.is_check() || operation.options.message("client").flag("custom")) {
-            method(&mut code, operation).map_err(|why| format!("{}: {why}", operation.method.name()))?;
+            method(&mut code, operation).map_err(|error| format!("{}: {error}", operation.method.name()))?;
         }
     }
     Ok(code + "}\n")
@@ -34,7 +34,7 @@ fn method(code: &mut String, operation: &Operation) -> Result<()> {
     }
     let service = operation.method.parent_service();
     let stub = format!("v1::{}_client::{}Client::new(channel)", service.name().to_snake_case(), service.name());
-    let send = format!("{stub}.max_decoding_message_size(MAX_ANSWER_BYTES).{rpc}(request).await");
+    let send = format!("{stub}.max_decoding_message_size(MAX_RESPONSE_BYTES).{rpc}(request).await");
     writeln!(body, "let send = async |channel: Channel, request| {send};")?;
     let (mut doc, retry) = (operation.comment(), operation.options.variant("retry").to_uppercase());
     if retry == "NEVER" {

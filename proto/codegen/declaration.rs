@@ -31,11 +31,11 @@ pub struct Route {
 }
 
 impl Options {
-    pub fn of_message(message: &MessageDescriptor) -> Self {
+    pub fn for_message(message: &MessageDescriptor) -> Self {
         Self::read(&extension(message.parent_pool(), &message.options(), "dnc.v1.schema"))
     }
 
-    pub fn of_field(field: &FieldDescriptor) -> Self {
+    pub fn for_field(field: &FieldDescriptor) -> Self {
         Self::read(&extension(field.parent_pool(), &field.options(), "dnc.v1.property"))
     }
 
@@ -85,7 +85,7 @@ impl Operation {
     pub fn all(pool: &DescriptorPool) -> Result<Vec<Self>> {
         let services = pool.services().filter(|service| service.package_name() == "dnc.v1");
         let methods = services.flat_map(|service| service.methods().collect::<Vec<_>>());
-        methods.map(|method| Self::new(&method).map_err(|why| format!("{}: {why}", method.name()).into())).collect()
+        methods.map(|method| Self::new(&method).map_err(|error| format!("{}: {error}", method.name()).into())).collect()
     }
 
     fn new(method: &MethodDescriptor) -> Result<Self> {

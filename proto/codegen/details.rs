@@ -1,63 +1,64 @@
-//! Writes how details (`dnc/internal/v1/details.proto`) come out of callers' messages and into them: field by field, by their names.
+//! Generates the methods that move fields, matched by name, between public API messages and the internal details
+//! messages of `dnc/internal/v1/details.proto`.
 
 use std::fmt::Write;
 
 use prost_reflect::{DescriptorPool, FieldDescriptor, Kind, MessageDescriptor};
 
-/// Details, and the messages that have their fields.
-const CARRIERS: [(&str, [&str; 2]); 2] = [
+/// Each details message, with the public messages that contain all of its fields.
+const DETAILS_MESSAGES: [(&str, [&str; 2]); 2] = [
     ("SuppressionDetails", ["AddSuppressionRequest", "Suppression"]),
     ("ExemptionDetails", ["GrantExemptionRequest", "Exemption"]),
 ];
 
-/// The functions, as Rust.
+/// Returns the Rust source of the methods.
 pub fn functions(pool: &DescriptorPool) -> Result<String, Box<dyn std::error::Error>> {
     let find = |name: String| pool.get_message_by_name(&name).ok_or(format!("there is no message {name}"));
     let mut code = String::new();
-    for (details, carriers) in CARRIERS {
-        let of = find(format!("dnc.internal.v1.{details}"))?;
-        for carrier in carriers {
-            carry(&mut code, &of, &find(format!("dnc.v1.{carrier}"))?)?;
+    for (details, api_messages) in DETAILS_MESSAGES {
+        let descriptor = find(format!("dnc.internal.v1.{details}"))?;
+        for api_message in api_messages {
+            write_accessors(&mut code, &descriptor, &find(format!("dnc.v1.{api_message}"))?)?;
         }
-        texts(&mut code, &of)?;
+        write_texts_method(&mut code, &descriptor)?;
     }
     Ok(code)
 }
 
-fn carry(
+fn write_accessors(
     code: &mut String,
     details: &MessageDescriptor,
-    carrier: &MessageDescriptor,
+    api_message: &MessageDescriptor,
 ) -> Result<(), Box<dyn std::error::Error>> {
-    let (mut out, mut back) = (String::new(), String::new());
-    let fields: Vec<FieldDescriptor> = carrier.fields().collect();
+    let (mut take_fields, mut set_fields) = (String::new(), String::new());
+    let fields: Vec<FieldDescriptor> = api_message.fields().collect();
     for field in details.fields() {
         let name = field.name();
-        if !carrier.get_field_by_name(name).is_some_and(|own| is_alike(&own, &field)) {
-            return Err(format!("{} has no field like {}.{name}", carrier.name(), details.name()).into());
+        if !api_message.get_field_by_name(name).is_some_and(|api_field| has_same_type(&api_field, &field)) {
+            return Err(format!("{} has no field like {}.{name}", api_message.name(), details.name()).into());
         }
-        // Maps are ordered in details, and need not be in what callers send.
-        let as_is = if field.is_map() { ".into_iter().collect()" } else { "" };
-        writeln!(out, "            {name}: std::mem::take(&mut self.{name}){as_is},")?;
-        writeln!(back, "        self.{name} = details.{name}{as_is};")?;
+        // Maps are ordered in details messages, but may be unordered in public ones.
+        let conversion = if field.is_map() { ".into_iter().collect()" } else { "" };
+        writeln!(take_fields, "            {name}: std::mem::take(&mut self.{name}){conversion},")?;
+        writeln!(set_fields, "        self.{name} = details.{name}{conversion};")?;
     }
     let fields: Vec<&str> = fields.iter().map(FieldDescriptor::name).collect();
-    let (carrier, details) = (carrier.name(), details.name());
+    let (api_message, details) = (api_message.name(), details.name());
     write!(
         code,
-        "impl crate::v1::{carrier} {{
-    /// The names of its fields, in the order of their numbers.
+        "impl crate::v1::{api_message} {{
+    /// The field names, in field number order.
     pub const FIELDS: &'static [&'static str] = &{fields:?};
 
-    /// Takes the details out.
+    /// Moves the detail fields out, leaving their defaults.
     pub fn take_details(&mut self) -> crate::internal::{details} {{
         crate::internal::{details} {{
-{out}        }}
+{take_fields}        }}
     }}
 
-    /// With these details.
+    /// Sets the detail fields.
     pub fn with_details(mut self, details: crate::internal::{details}) -> Self {{
-{back}        self
+{set_fields}        self
     }}
 }}
 
@@ -66,14 +67,14 @@ fn carry(
     Ok(())
 }
 
-/// All texts of a message by their names, for who limits them.
-fn texts(code: &mut String, details: &MessageDescriptor) -> Result<(), Box<dyn std::error::Error>> {
+/// Generates `texts()`, which returns a message's string fields with their names, for length validation.
+fn write_texts_method(code: &mut String, details: &MessageDescriptor) -> Result<(), Box<dyn std::error::Error>> {
     let texts = details.fields().filter(|field| !field.is_list() && field.kind() == Kind::String);
     let texts: Vec<String> = texts.map(|field| format!("(\"{0}\", self.{0}.as_str())", field.name())).collect();
     write!(
         code,
         "impl crate::internal::{} {{
-    /// Its texts, each with the name of its field.
+    /// The name and value of each string field.
     pub fn texts(&self) -> [(&'static str, &str); {}] {{
         [{}]
     }}
@@ -87,6 +88,6 @@ fn texts(code: &mut String, details: &MessageDescriptor) -> Result<(), Box<dyn s
     Ok(())
 }
 
-fn is_alike(one: &FieldDescriptor, other: &FieldDescriptor) -> bool {
-    one.cardinality() == other.cardinality() && (one.kind() == other.kind() || (one.is_map() && other.is_map()))
+fn has_same_type(a: &FieldDescriptor, b: &FieldDescriptor) -> bool {
+    a.cardinality() == b.cardinality() && (a.kind() == b.kind() || (a.is_map() && b.is_map()))
 }

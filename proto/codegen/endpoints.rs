@@ -11,16 +11,16 @@ pub fn table(operations: &[Operation]) -> Result<String> {
     for operation @ Operation { method, options, routes } in operations {
         let (request, is_upload) = (crate::shapes::name(&method.input()), method.is_client_streaming());
         let (takes_tenant, while_suspended) = (operation.takes_tenant(), options.flag("while_suspended"));
-        let rest = format!(
+        let common_fields = format!(
             "takes_tenant: {takes_tenant}, while_suspended: {while_suspended}, is_upload: {is_upload}, request: &shape::{request}"
         );
         let (permission, reach) = (options.variant("permission"), options.variant("reach"));
         let access = format!("Access::Guarded(Permission::{permission}, Reach::{reach})");
-        let mut row = |method: &str, path: &str, own: &Options| {
-            let weight = if own.has("weight") { own } else { options }.variant("weight");
+        let mut row = |method: &str, path: &str, overrides: &Options| {
+            let weight = if overrides.has("weight") { overrides } else { options }.variant("weight");
             writeln!(
                 code,
-                "Endpoint {{ method: {method:?}, path: {path:?}, access: {access}, weight: Weight::{weight}, {rest} }},"
+                "Endpoint {{ method: {method:?}, path: {path:?}, access: {access}, weight: Weight::{weight}, {common_fields} }},"
             )
         };
         row("POST", &operation.path(), options)?;

@@ -60,7 +60,7 @@ pub fn attributes(mut build: Builder, pool: &DescriptorPool, operations: &[Opera
         }
     }
     for message in pool.all_messages() {
-        let options = Options::of_message(&message);
+        let options = Options::for_message(&message);
         if options.flag("output") || options.flag("stored") {
             mark(&mut usages, &message, |usage| &mut usage.output);
         }
@@ -81,8 +81,8 @@ pub fn attributes(mut build: Builder, pool: &DescriptorPool, operations: &[Opera
     for (path, attribute) in ADAPTERS {
         build = match path.split_once('.') {
             None => build.message_attribute(format!(".{}", message(pool, path)?.full_name()), attribute),
-            Some((of, name)) => {
-                build.field_attribute(format!(".{}", field(&message(pool, of)?, name)?.full_name()), attribute)
+            Some((parent, name)) => {
+                build.field_attribute(format!(".{}", field(&message(pool, parent)?, name)?.full_name()), attribute)
             }
         };
     }
@@ -106,7 +106,7 @@ fn mark(usages: &mut BTreeMap<String, Usage>, message: &MessageDescriptor, flag:
 }
 
 fn derives(message: &MessageDescriptor, usage: Usage) -> String {
-    let options = Options::of_message(message);
+    let options = Options::for_message(message);
     let name = options.text("name").unwrap_or(message.name().into());
     let mut code = format!("#[derive(utoipa::ToSchema)] #[schema(as = {name})]");
     if usage.output {
@@ -121,7 +121,7 @@ fn derives(message: &MessageDescriptor, usage: Usage) -> String {
 }
 
 fn property(field: &FieldDescriptor, usage: Usage) -> String {
-    let options = Options::of_field(field);
+    let options = Options::for_field(field);
     let (mut serde, mut schema) = (String::new(), String::new());
     if options.flag("skip") {
         return "#[serde(skip)]".into();
@@ -137,7 +137,7 @@ fn property(field: &FieldDescriptor, usage: Usage) -> String {
     let empty = options.variant("empty");
     serde += match empty.as_str() {
         "Omitted" => r#"skip_serializing_if = "crate::json::is_nothing", "#,
-        "Null" if Options::of_message(field.parent_message()).flag("stored") => r#"with = "crate::json::nullable", "#,
+        "Null" if Options::for_message(field.parent_message()).flag("stored") => r#"with = "crate::json::nullable", "#,
         "Null" if usage.input => r#"deserialize_with = "crate::json::filled", "#,
         "Null" => r#"serialize_with = "crate::json::or_null", "#,
         _ => "",
@@ -179,14 +179,14 @@ pub fn keywords(options: &Options) -> String {
 }
 
 /// For each public enum, the names of its values in JSON: `not_covered` for `UNKNOWN_CAUSE_NOT_COVERED`.
-pub fn words(pool: &DescriptorPool) -> Result<String> {
+pub fn enum_names(pool: &DescriptorPool) -> Result<String> {
     let mut code = String::new();
     for values in pool.all_enums().filter(|it| it.package_name() == "dnc.v1" && it.parent_message().is_none()) {
         let prefix = values.name().to_shouty_snake_case() + "_";
-        let words: Vec<_> = values.values().map(|it| it.name().trim_start_matches(&prefix).to_lowercase()).collect();
-        writeln!(code, "impl {} {{\npub const WORDS: &[&str] = &{words:?};", values.name())?;
+        let names: Vec<_> = values.values().map(|it| it.name().trim_start_matches(&prefix).to_lowercase()).collect();
+        writeln!(code, "impl {} {{\npub const WORDS: &[&str] = &{names:?};", values.name())?;
         writeln!(code, "pub const fn word(self) -> &'static str {{ match self {{")?;
-        for word in words {
+        for word in names {
             writeln!(code, "Self::{} => {word:?},", word.to_upper_camel_case())?;
         }
         writeln!(code, "}} }}\n}}")?;

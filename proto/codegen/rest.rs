@@ -30,7 +30,7 @@ pub fn handlers(operations: &[&Operation]) -> Result<String> {
     for operation in operations {
         for route in operation.generated_routes() {
             let id = route.options.text("id").unwrap_or(operation.name());
-            code += &handler(&id, operation, route).map_err(|why| format!("{id}: {why}"))?;
+            code += &handler(&id, operation, route).map_err(|error| format!("{id}: {error}"))?;
             let group = match (route.options.flag("idempotency_key"), route.options.flag("long_running")) {
                 (false, false) => 0,
                 (true, false) => 1,
@@ -94,16 +94,20 @@ fn handler(id: &str, operation: &Operation, route: &Route) -> Result<String> {
 
 impl Handler {
     fn path(&mut self, route: &Route) -> Result<()> {
-        for (at, (name, field)) in route.parameters.iter().enumerate() {
-            let (options, kind) = (Options::of_field(field), scalar_type(field)?);
-            let (shown, about) = (text_type(&options).unwrap_or(kind.into()), about(field));
-            write!(self.parameters, "({name:?} = {shown}, Path, description = {about:?}, {}), ", keywords(&options))?;
+        for (index, (name, field)) in route.parameters.iter().enumerate() {
+            let (options, kind) = (Options::for_field(field), scalar_type(field)?);
+            let (schema_type, description) = (text_type(&options).unwrap_or(kind.into()), field_description(field));
+            write!(
+                self.parameters,
+                "({name:?} = {schema_type}, Path, description = {description:?}, {}), ",
+                keywords(&options)
+            )?;
             let value = if kind == "String" {
-                format!("path[{at}].clone()")
+                format!("path[{index}].clone()")
             } else {
                 let expected = options.text("expected").unwrap_or("must be a number".into());
                 format!(
-                    "path[{at}].parse().map_err(|_| Problem::field({name:?}, &Invalid::new({name:?}, {expected:?})))?"
+                    "path[{index}].parse().map_err(|_| Problem::field({name:?}, &InvalidField::new({name:?}, {expected:?})))?"
                 )
             };
             writeln!(self.statements, "request.r#{} = {value};", field.name())?;
@@ -116,11 +120,11 @@ impl Handler {
 
     fn body(&mut self, operation: &Operation, route: &Route) -> Result<()> {
         let request = operation.request();
-        let (extractor, shown) = match route.options.flag("optional_body") {
+        let (extractor, schema_type) = match route.options.flag("optional_body") {
             true => ("OptionalBody", format!("Option<{request}>")),
             false => ("Body", request.clone()),
         };
-        write!(self.annotation, "request_body = {shown}, ")?;
+        write!(self.annotation, "request_body = {schema_type}, ")?;
         Ok(write!(self.arguments, "{extractor}(mut request): {extractor}<{request}>")?)
     }
 
@@ -147,15 +151,15 @@ impl Handler {
     }
 
     fn query_parameter(&mut self, target: &str, field: &FieldDescriptor) -> Result<()> {
-        let (name, options) = (field.name(), Options::of_field(field));
+        let (name, options) = (field.name(), Options::for_field(field));
         let (mut kind, mut value) = (scalar_type(field)?.to_owned(), format!("query.r#{name}"));
-        let mut shown = String::new();
+        let mut attributes = String::new();
         if field.is_list() {
             let item = text_type(&options).unwrap_or(kind.clone());
-            write!(shown, "value_type = Vec<{item}>, style = Form, explode = false, ")?;
+            write!(attributes, "value_type = Vec<{item}>, style = Form, explode = false, ")?;
             value = format!("comma_separated(&{value})");
         } else if let Some(text) = text_type(&options) {
-            write!(shown, "value_type = {text}, ")?;
+            write!(attributes, "value_type = {text}, ")?;
         } else if let Some(minimum) = options.number("minimum") {
             // In the message, 0 means "not set".
             let maximum = options.number("maximum").ok_or("a parameter with a minimum needs a maximum")?;
@@ -163,13 +167,16 @@ impl Handler {
                 "not_zero({name:?}, {value}, \"must be {minimum} to {maximum}\").map_err(Problem::in_parameters)?"
             );
             kind = format!("Option<{kind}>");
-            shown += "nullable = false, ";
+            attributes += "nullable = false, ";
         }
         if options.flag("required") {
-            shown += "required = true, ";
+            attributes += "required = true, ";
         }
-        let (about, keywords) = (about(field), keywords(&options));
-        writeln!(self.items, "#[doc = {about:?}] #[serde(default)] #[param({shown}{keywords})] r#{name}: {kind},")?;
+        let (description, keywords) = (field_description(field), keywords(&options));
+        writeln!(
+            self.items,
+            "#[doc = {description:?}] #[serde(default)] #[param({attributes}{keywords})] r#{name}: {kind},"
+        )?;
         Ok(writeln!(self.statements, "{target}.r#{name} = {value};")?)
     }
 
@@ -218,7 +225,7 @@ impl Handler {
     }
 }
 
-fn about(field: &FieldDescriptor) -> String {
+fn field_description(field: &FieldDescriptor) -> String {
     let comment = comment(&field.parent_file(), field.path());
     if field.is_list() { comment + " Comma-separated." } else { comment }
 }

@@ -1,4 +1,4 @@
-//! Generates the shapes of request messages, for `src/shape.rs`.
+//! Generates the shape of each request message (its repeated fields and their item limits), for `src/shape.rs`.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -45,7 +45,7 @@ fn add(shapes: &mut BTreeMap<String, String>, message: &MessageDescriptor) -> Re
             Kind::Uint32 | Kind::Uint64 | Kind::Enum(_) => "Item::Varint".into(),
             _ => return Err(format!("{}: add this type to `Item`", field.full_name()).into()),
         };
-        let max_items = Options::of_field(&field).number("max_items").unwrap_or(DEFAULT_MAX_ITEMS);
+        let max_items = Options::for_field(&field).number("max_items").unwrap_or(DEFAULT_MAX_ITEMS);
         writeln!(
             fields,
             "Field {{ number: {}, name: {:?}, max_items: {max_items}, item: {item} }},",

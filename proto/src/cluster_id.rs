@@ -1,11 +1,11 @@
-//! The name of a whole cluster.
+//! The cluster ID and its text form.
 
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// A whole cluster. Processes of different clusters refuse to speak to each other.
+/// Identifies a cluster. Processes reject peers from a different cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct ClusterId(pub u128);
 
@@ -26,11 +26,11 @@ impl FromStr for ClusterId {
     type Err = ParseClusterIdError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let wrong = || ParseClusterIdError(text.to_owned());
+        let invalid = || ParseClusterIdError(text.to_owned());
         if text.len() != 32 || !text.bytes().all(|b| b.is_ascii_hexdigit()) {
-            return Err(wrong());
+            return Err(invalid());
         }
-        u128::from_str_radix(text, 16).map(Self).map_err(|_| wrong())
+        u128::from_str_radix(text, 16).map(Self).map_err(|_| invalid())
     }
 }
 
@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cluster_id_survives_its_text() {
+    fn cluster_id_round_trips_through_text() {
         let id = ClusterId(0x00ff_0000_0000_0000_0000_0000_0000_0a1b);
         assert_eq!(id.to_string().len(), 32);
         assert_eq!(id.to_string().parse(), Ok(id));

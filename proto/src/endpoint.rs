@@ -57,19 +57,19 @@ pub enum Permission {
     Keys,
 }
 
-/// Whose data an endpoint concerns.
+/// The scope of the data that an endpoint accesses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reach {
-    /// One tenant's.
+    /// One tenant's data.
     Tenant,
-    /// The whole cluster's: a tenant's key is denied.
+    /// Cluster-wide data. A tenant's key is denied.
     Cluster,
 }
 
 /// How requests are admitted and scheduled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Weight {
-    /// Answered by the shards, which know every acknowledged catalog revision.
+    /// Served by the shards, which know every acknowledged catalog revision.
     Check,
     /// Counts as a check for rate limits, because it uses a provider's quota that all tenants share.
     Lookup,

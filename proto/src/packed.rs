@@ -1,30 +1,33 @@
-//! Reading packed answers.
+//! Extracts per-number results from a packed check response.
 
 use crate::v1;
 
 impl v1::PackedCheckResponse {
     /// The index in `answers` of the result for the number at a position. `None` if the number is invalid or has no result.
-    pub fn answer_index(&self, at: usize) -> Option<usize> {
-        let byte = i32::from(*self.verdicts.get(at)?);
-        match self.answer.get(at) {
+    pub fn answer_index(&self, position: usize) -> Option<usize> {
+        let byte = i32::from(*self.verdicts.get(position)?);
+        match self.answer.get(position) {
             Some(index) => {
                 Some(*index as usize).filter(|index| self.answers.get(*index).is_some_and(|it| it.verdict == byte))
             }
-            None if self.answer.is_empty() => self.answers.iter().position(|answer| answer.verdict == byte),
+            None if self.answer.is_empty() => self.answers.iter().position(|shared| shared.verdict == byte),
             None => None,
         }
     }
 
-    /// What a bulk would have answered for the number at a position, but for what it repeats of the request (the number, its
-    /// correlation id) and of the response (revision, time). `None` where there is no such number, or the message is not whole.
-    pub fn result(&self, at: usize) -> Option<v1::CheckResponse> {
-        let byte = i32::from(*self.verdicts.get(at)?);
+    /// Returns the result that a bulk check would return for the number at `position`, without the number, correlation
+    /// ID, revision and time. `None` if the position is out of range or the message is inconsistent.
+    pub fn result(&self, position: usize) -> Option<v1::CheckResponse> {
+        let byte = i32::from(*self.verdicts.get(position)?);
         let verdict = v1::PackedVerdict::try_from(byte).ok()?;
         if verdict == v1::PackedVerdict::Invalid {
-            let place = self.errors.binary_search_by_key(&at, |error| error.at as usize).ok()?;
-            return Some(v1::CheckResponse { error: self.errors[place].error.clone(), ..v1::CheckResponse::default() });
+            let error_index = self.errors.binary_search_by_key(&position, |error| error.at as usize).ok()?;
+            return Some(v1::CheckResponse {
+                error: self.errors[error_index].error.clone(),
+                ..v1::CheckResponse::default()
+            });
         }
-        let answer = &self.answers[self.answer_index(at)?];
+        let shared = &self.answers[self.answer_index(position)?];
         let (verdict, cause) = match verdict {
             v1::PackedVerdict::Clear => (v1::Verdict::Clear, v1::UnknownCause::Unspecified),
             v1::PackedVerdict::Listed => (v1::Verdict::Listed, v1::UnknownCause::Unspecified),
@@ -36,17 +39,17 @@ impl v1::PackedCheckResponse {
             v1::PackedVerdict::NoConsent => (v1::Verdict::Unknown, v1::UnknownCause::NoConsent),
             v1::PackedVerdict::Unspecified | v1::PackedVerdict::Invalid => return None,
         };
-        let is_withheld = matches!(cause, v1::UnknownCause::OutsideHours | v1::UnknownCause::NoConsent);
+        let is_blocked_by_policy = matches!(cause, v1::UnknownCause::OutsideHours | v1::UnknownCause::NoConsent);
         Some(v1::CheckResponse {
             verdict: verdict.into(),
-            list_verdict: if is_withheld { v1::Verdict::Clear } else { verdict }.into(),
-            hours: self.hours_index.get(at).and_then(|index| self.hours.get(*index as usize)).cloned(),
+            list_verdict: if is_blocked_by_policy { v1::Verdict::Clear } else { verdict }.into(),
+            hours: self.hours_index.get(position).and_then(|index| self.hours.get(*index as usize)).cloned(),
             unknown_cause: cause.into(),
             may_call: verdict == v1::Verdict::Clear,
-            reasons: answer.reasons.clone(),
-            evidence: answer.evidence.clone(),
-            exemption: answer.exemption.clone(),
-            missing: answer.missing.clone(),
+            reasons: shared.reasons.clone(),
+            evidence: shared.evidence.clone(),
+            exemption: shared.exemption.clone(),
+            missing: shared.missing.clone(),
             ..v1::CheckResponse::default()
         })
     }

@@ -1,4 +1,4 @@
-//! Requests of which the numbers are read at once.
+//! A fast decoder for packed check requests, which copies all numbers in one pass.
 
 use prost::bytes::{Buf, BufMut};
 use prost::encoding::{DecodeContext, WireType, decode_varint};
@@ -6,21 +6,20 @@ use prost::{DecodeError, Message};
 
 use crate::v1;
 
-/// The field of the numbers.
-const NUMBERS: u32 = 1;
-/// Bytes of a number.
-const BYTES: usize = 8;
+/// The protobuf field number of `numbers`.
+const NUMBERS_TAG: u32 = 1;
+const BYTES_PER_NUMBER: usize = 8;
 
-/// A [`v1::PackedCheckRequest`] as a server reads it. What is generated takes a packed field in one by one, which costs more than
-/// looking some of the numbers up does.
+/// A [`v1::PackedCheckRequest`] with a faster decoder, for servers. The generated decoder reads a packed field one
+/// element at a time, which for some numbers costs more than the lookup.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct PackedRequest(pub v1::PackedCheckRequest);
 
 // === impl PackedRequest ===
 
 impl PackedRequest {
-    fn read(&mut self, numbers: &[u8]) {
-        self.0.numbers.extend(numbers.as_chunks::<BYTES>().0.iter().map(|bytes| u64::from_le_bytes(*bytes)));
+    fn append_numbers(&mut self, numbers: &[u8]) {
+        self.0.numbers.extend(numbers.as_chunks::<BYTES_PER_NUMBER>().0.iter().map(|bytes| u64::from_le_bytes(*bytes)));
     }
 }
 
@@ -40,17 +39,17 @@ impl Message for PackedRequest {
         buffer: &mut impl Buf,
         context: DecodeContext,
     ) -> Result<(), DecodeError> {
-        if tag != NUMBERS || wire_type != WireType::LengthDelimited {
+        if tag != NUMBERS_TAG || wire_type != WireType::LengthDelimited {
             return self.0.merge_field(tag, wire_type, buffer, context);
         }
         let length = decode_varint(buffer)?;
-        let whole = |length: &usize| length.is_multiple_of(BYTES) && *length <= buffer.remaining();
-        let length = usize::try_from(length).ok().filter(whole).ok_or_else(malformed)?;
+        let is_valid = |length: &usize| length.is_multiple_of(BYTES_PER_NUMBER) && *length <= buffer.remaining();
+        let length = usize::try_from(length).ok().filter(is_valid).ok_or_else(malformed)?;
         if let Some(bytes) = buffer.chunk().get(..length) {
-            self.read(bytes);
+            self.append_numbers(bytes);
             buffer.advance(length);
         } else {
-            self.read(&buffer.copy_to_bytes(length));
+            self.append_numbers(&buffer.copy_to_bytes(length));
         }
         Ok(())
     }
@@ -60,45 +59,46 @@ impl Message for PackedRequest {
     }
 }
 
-/// The error of the field's own decoder, for bytes that are not some whole numbers.
+/// Returns the generated decoder's error for a truncated `numbers` field.
 fn malformed() -> DecodeError {
-    let cut: &[u8] = &[0x0a, 1, 0];
-    v1::PackedCheckRequest::decode(cut).expect_err("a number has eight bytes")
+    let truncated: &[u8] = &[0x0a, 1, 0];
+    v1::PackedCheckRequest::decode(truncated).expect_err("a number needs 8 bytes")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// A field of the numbers with these bytes.
-    fn field(bytes: &[u8]) -> Vec<u8> {
-        let length = u8::try_from(bytes.len()).expect("short");
+    /// Encodes a `numbers` field with this payload.
+    fn numbers_field(bytes: &[u8]) -> Vec<u8> {
+        let length = u8::try_from(bytes.len()).expect("the length should fit in a byte");
         [&[0x0a, length], bytes].concat()
     }
 
     #[test]
-    fn it_reads_what_the_generated_message_reads() {
+    fn matches_generated_decoder() {
         let packed = v1::PackedCheckRequest {
             numbers: vec![12_015_550_100, 0, u64::MAX],
             call_id: "c".into(),
             ..v1::PackedCheckRequest::default()
         };
-        // A field may also come in several parts, and its numbers one by one.
-        let one_by_one = [&[0x09], &7u64.to_le_bytes()[..]].concat();
-        let parts = [field(&1u64.to_le_bytes()), one_by_one, field(&[]), packed.encode_to_vec()].concat();
-        for sent in [packed.encode_to_vec(), parts, vec![]] {
-            let read = PackedRequest::decode(&*sent).expect("reads");
-            assert_eq!(Ok(read.0.clone()), v1::PackedCheckRequest::decode(&*sent));
-            assert_eq!(read.encode_to_vec().len(), read.encoded_len());
+        // A repeated field may also be split into several parts, or sent unpacked.
+        let unpacked = [&[0x09], &7u64.to_le_bytes()[..]].concat();
+        let parts = [numbers_field(&1u64.to_le_bytes()), unpacked, numbers_field(&[]), packed.encode_to_vec()].concat();
+        for encoded in [packed.encode_to_vec(), parts, vec![]] {
+            let decoded = PackedRequest::decode(&*encoded).expect("the request should decode");
+            assert_eq!(Ok(decoded.0.clone()), v1::PackedCheckRequest::decode(&*encoded));
+            assert_eq!(decoded.encode_to_vec().len(), decoded.encoded_len());
         }
     }
 
     #[test]
-    fn what_is_cut_short_is_refused() {
-        let cut = [vec![0x0a, 16, 1, 2, 3], field(&[0; 12]), vec![0x0a], vec![0x0a, 0xff, 0xff, 0xff, 0xff, 0x0f]];
-        for sent in cut {
-            assert!(v1::PackedCheckRequest::decode(&*sent).is_err());
-            assert!(PackedRequest::decode(&*sent).is_err());
+    fn truncated_input_is_rejected() {
+        let truncated =
+            [vec![0x0a, 16, 1, 2, 3], numbers_field(&[0; 12]), vec![0x0a], vec![0x0a, 0xff, 0xff, 0xff, 0xff, 0x0f]];
+        for encoded in truncated {
+            assert!(v1::PackedCheckRequest::decode(&*encoded).is_err());
+            assert!(PackedRequest::decode(&*encoded).is_err());
         }
     }
 }

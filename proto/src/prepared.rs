@@ -1,4 +1,4 @@
-//! Answers that are encoded as they are made.
+//! Pre-encoded check responses.
 
 use prost::bytes::{Buf, BufMut};
 use prost::encoding::{self, DecodeContext, WireType};
@@ -7,36 +7,37 @@ use prost_types::Timestamp;
 
 use crate::v1;
 
-/// A [`v1::CheckResponse`] on its way out, encoded.
+/// A [`v1::CheckResponse`] that is already encoded.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct PreparedResponse(Vec<u8>);
 
-/// Writes answers to numbers that were judged together. What they share is encoded once: with answers that leave in
-/// batches, streams gained three quarters by it.
+/// Encodes the responses for numbers that were evaluated together. Their shared fields are encoded only once. Together
+/// with sending responses in batches, this raised stream throughput by 75%.
 ///
-/// On the wire an answer is one message, because messages that are put one behind the other are one message ("Protocol Buffers Encoding",
-/// Last One Wins). The parts have no field in common: what is in two of them would be added up, and a field that has its default
-/// takes nothing away.
-pub struct Preparing {
-    /// Revision and time.
-    judged: Vec<u8>,
+/// A response is a concatenation of partial messages, which protobuf decodes as one ("Protocol Buffers Encoding", Last
+/// One Wins). The parts must have no field in common: repeated fields would accumulate, and a default value would not
+/// clear an earlier one.
+pub struct CheckResponseEncoder {
+    /// The encoded `revision` and `checked_at`.
+    shared_fields: Vec<u8>,
 }
 
-// === impl Preparing ===
+// === impl CheckResponseEncoder ===
 
-impl Preparing {
-    /// Judged by this catalog revision, at this time.
+impl CheckResponseEncoder {
+    /// Creates an encoder for numbers evaluated at this catalog revision and time.
     pub fn new(revision: u64, checked_at: Timestamp) -> Self {
-        let judged = v1::CheckResponse { revision, checked_at: Some(checked_at), ..v1::CheckResponse::default() };
-        Self { judged: judged.encode_to_vec() }
+        let shared_fields =
+            v1::CheckResponse { revision, checked_at: Some(checked_at), ..v1::CheckResponse::default() };
+        Self { shared_fields: shared_fields.encode_to_vec() }
     }
 
-    /// Writes the answer to one of them behind what is there: what its judgement says, encoded, its number in E.164, and the caller's own
-    /// word for the request.
-    pub fn write(&self, judgement: &[u8], phone_number: impl AsRef<[u8]>, correlation_id: &str, buffer: &mut Vec<u8>) {
-        buffer.extend_from_slice(judgement);
-        buffer.extend_from_slice(&self.judged);
-        // The fields of `CheckResponse`, without one of these being made: that would allocate each text.
+    /// Appends one response to `buffer`. `evaluation` holds the encoded verdict fields, and `phone_number` is in E.164
+    /// format.
+    pub fn write(&self, evaluation: &[u8], phone_number: impl AsRef<[u8]>, correlation_id: &str, buffer: &mut Vec<u8>) {
+        buffer.extend_from_slice(evaluation);
+        buffer.extend_from_slice(&self.shared_fields);
+        // Encode the fields directly, because building a `CheckResponse` would allocate each string.
         for (field, text) in [(1, phone_number.as_ref()), (9, correlation_id.as_bytes())] {
             if !text.is_empty() {
                 encoding::encode_key(field, WireType::LengthDelimited, buffer);
@@ -50,16 +51,16 @@ impl Preparing {
 // === impl PreparedResponse ===
 
 impl PreparedResponse {
-    /// The message that whoever reads it sees, for whoever needs it without a wire.
+    /// Decodes the response, for use within the process.
     pub fn into_message(self) -> Result<v1::CheckResponse, DecodeError> {
         v1::CheckResponse::decode(&*self.0)
     }
 }
 
-/// Of an answer that is written.
+/// Wraps the bytes of an encoded response.
 impl From<Vec<u8>> for PreparedResponse {
-    fn from(written: Vec<u8>) -> Self {
-        Self(written)
+    fn from(encoded: Vec<u8>) -> Self {
+        Self(encoded)
     }
 }
 
@@ -95,8 +96,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_prepared_reads_as_the_message_that_it_stands_for() {
-        let judgement = v1::CheckResponse {
+    fn prepared_response_decodes_to_full_message() {
+        let evaluation = v1::CheckResponse {
             verdict: v1::Verdict::Listed.into(),
             reasons: vec![v1::Reason::FederalDncRegistry.into()],
             evidence: vec![v1::Evidence { registry: "federal".into(), listed: true, ..v1::Evidence::default() }],
@@ -104,28 +105,28 @@ mod tests {
         };
         for revision in [0, 7, u64::MAX] {
             let checked_at = Timestamp { seconds: 1_795_000_000, nanos: 120_000_000 };
-            let preparing = Preparing::new(revision, checked_at);
+            let encoder = CheckResponseEncoder::new(revision, checked_at);
             for correlation_id in ["c", "", "x".repeat(300).as_str()] {
-                let whole = v1::CheckResponse {
+                let expected = v1::CheckResponse {
                     phone_number: "+12015550100".into(),
                     revision,
                     checked_at: Some(checked_at),
                     correlation_id: correlation_id.into(),
-                    ..judgement.clone()
+                    ..evaluation.clone()
                 };
-                let mut written = Vec::new();
-                preparing.write(&judgement.encode_to_vec(), "+12015550100", correlation_id, &mut written);
-                let prepared = PreparedResponse::from(written);
+                let mut encoded = Vec::new();
+                encoder.write(&evaluation.encode_to_vec(), "+12015550100", correlation_id, &mut encoded);
+                let prepared = PreparedResponse::from(encoded);
                 let sent = prepared.encode_to_vec();
                 assert_eq!(sent.len(), prepared.encoded_len());
-                assert_eq!(v1::CheckResponse::decode(&*sent), Ok(whole.clone()));
-                assert_eq!(prepared.into_message(), Ok(whole));
+                assert_eq!(v1::CheckResponse::decode(&*sent), Ok(expected.clone()));
+                assert_eq!(prepared.into_message(), Ok(expected));
             }
         }
     }
 
     #[test]
-    fn a_prepared_message_is_read_as_any_other() {
+    fn prepared_response_decodes_from_plain_message() {
         let evidence = || v1::Evidence { registry: "federal".into(), ..v1::Evidence::default() };
         let message = v1::CheckResponse {
             phone_number: "+12015550100".into(),
@@ -133,7 +134,7 @@ mod tests {
             revision: 7,
             ..v1::CheckResponse::default()
         };
-        let read = PreparedResponse::decode(&*message.encode_to_vec()).expect("reads");
-        assert_eq!(read.into_message(), Ok(message));
+        let decoded = PreparedResponse::decode(&*message.encode_to_vec()).expect("the response should decode");
+        assert_eq!(decoded.into_message(), Ok(message));
     }
 }

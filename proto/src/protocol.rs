@@ -1,13 +1,13 @@
-//! Which versions of the protocol between the cluster's own processes a release speaks.
+//! Version negotiation for the protocol between the cluster's own processes.
 //!
-//! Messages grow by fields that older releases pass over, and that needs no new version. One is counted up when a process
-//! has to know whether its peer understands something; the old one is given up when no supported release needs it. Every
-//! call names what its sender speaks, under [`PROTOCOL_KEY`], and both sides go by the newest version that they share.
+//! Adding a field that older releases ignore needs no new version. The version is incremented when a process must know
+//! whether its peer supports something, and an old version is dropped when no supported release needs it. Every RPC
+//! carries its sender's range under [`PROTOCOL_KEY`], and both sides use the newest version that they share.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// Metadata key under which a call names the versions that its sender speaks: `OLDEST-NEWEST`.
+/// Metadata key for the versions that an RPC's sender supports, as `OLDEST-NEWEST`.
 pub const PROTOCOL_KEY: &str = "dnc-protocol";
 
 /// A range of protocol versions. It is never empty.
@@ -28,27 +28,27 @@ pub struct ParseProtocolVersionsError(String);
     "no common protocol version: this process supports {ours} and its peer supports {theirs}; upgrade the older one"
 )]
 pub struct NoCommonVersion {
-    /// What the process speaks that was called.
+    /// The versions that the server supports.
     pub ours: ProtocolVersions,
-    /// What its caller speaks.
+    /// The versions that the client supports.
     pub theirs: ProtocolVersions,
 }
 
 // === impl ProtocolVersions ===
 
 impl ProtocolVersions {
-    /// What this release speaks.
+    /// The versions that this release supports.
     pub const OURS: Self = Self { oldest: 1, newest: 1 };
 
-    /// What a process speaks that does not say.
-    pub const UNSAID: Self = Self { oldest: 1, newest: 1 };
+    /// The versions assumed for a peer that sends none.
+    pub const IMPLICIT: Self = Self { oldest: 1, newest: 1 };
 
-    /// The versions from `oldest` to `newest`; `None` if there are none.
+    /// The inclusive range from `oldest` to `newest`, or `None` if it is empty.
     pub const fn new(oldest: u32, newest: u32) -> Option<Self> {
         if oldest <= newest { Some(Self { oldest, newest }) } else { None }
     }
 
-    /// The newest version that both this process and its caller speak.
+    /// The newest version that both this process and its peer support.
     pub fn common(self, theirs: Self) -> Result<u32, NoCommonVersion> {
         let newest = self.newest.min(theirs.newest);
         if newest >= self.oldest.max(theirs.oldest) { Ok(newest) } else { Err(NoCommonVersion { ours: self, theirs }) }
@@ -82,23 +82,23 @@ mod tests {
     }
 
     #[test]
-    fn two_releases_go_by_the_newest_version_that_both_speak() {
+    fn negotiates_newest_common_version() {
         for (ours, theirs, common) in [("1-1", "1-1", 1), ("1-3", "2-5", 3), ("2-5", "1-3", 3), ("4-4", "1-9", 4)] {
             assert_eq!(versions(ours).common(versions(theirs)), Ok(common), "{ours} and {theirs}");
         }
     }
 
     #[test]
-    fn who_has_no_version_in_common_is_told_both_ranges() {
+    fn no_common_version_error_has_both_ranges() {
         for (ours, theirs) in [("1-2", "3-4"), ("3-4", "1-2")] {
-            let refused = versions(ours).common(versions(theirs)).expect_err("nothing in common").to_string();
-            assert!(refused.contains(&format!("this process supports {ours}")), "{refused}");
-            assert!(refused.contains(&format!("its peer supports {theirs}")), "{refused}");
+            let error = versions(ours).common(versions(theirs)).expect_err("nothing in common").to_string();
+            assert!(error.contains(&format!("this process supports {ours}")), "{error}");
+            assert!(error.contains(&format!("its peer supports {theirs}")), "{error}");
         }
     }
 
     #[test]
-    fn versions_survive_their_text_and_nonsense_is_refused() {
+    fn parses_valid_ranges_and_rejects_invalid_ones() {
         assert_eq!(versions("2-17").to_string(), "2-17");
         for text in ["", "1", "-", "2-1", "1-", "a-b", "1-2-3", "-1-2"] {
             assert!(text.parse::<ProtocolVersions>().is_err(), "{text:?}");

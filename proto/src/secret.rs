@@ -1,4 +1,4 @@
-//! A message that holds a secret does not print it.
+//! `Debug` implementations that hide the secrets in messages.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use crate::internal::JoinRequest;
 use crate::v1::{CreateWebhookRequest, CreatedKey, CreatedWebhook, RegistrySettings, UpdateWebhookRequest};
 
 impl fmt::Debug for JoinRequest {
-    /// Shows all but the join token.
+    /// Omits the join token.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let JoinRequest { role, name, hosts, .. } = self;
         f.debug_struct("JoinRequest")
@@ -17,8 +17,8 @@ impl fmt::Debug for JoinRequest {
     }
 }
 
-/// Has messages show one field alone.
-macro_rules! only {
+/// Implements `Debug` to show only the given field of each message.
+macro_rules! debug_only_field {
     ($($message:ident.$field:ident),+) => {$(
         impl fmt::Debug for $message {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -28,10 +28,10 @@ macro_rules! only {
     )+};
 }
 
-only!(CreatedKey.key, CreatedWebhook.webhook, CreateWebhookRequest.name, UpdateWebhookRequest.name);
+debug_only_field!(CreatedKey.key, CreatedWebhook.webhook, CreateWebhookRequest.name, UpdateWebhookRequest.name);
 
 impl fmt::Debug for RegistrySettings {
-    /// Shows all but the provider's key.
+    /// Redacts the provider's API key.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("RegistrySettings")
             .field("jurisdiction", &self.jurisdiction)
@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_not_printed() {
+    fn debug_output_hides_secrets() {
         let settings = RegistrySettings { api_key: Some("hush-hush".into()), ..RegistrySettings::default() };
         let request = crate::v1::UpdateRegistryRequest { settings: Some(settings), ..Default::default() };
         assert!(!format!("{request:?}").contains("hush"));

@@ -37,12 +37,12 @@ pub struct ItemCount {
     pub numbers: usize,
 }
 
-/// Why a message is not decoded.
+/// Why a message is rejected before decoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BadMessage {
-    /// The field of this name has more than this many items.
+    /// A field has too many items. Contains the field's name and its limit.
     TooManyItems(&'static str, usize),
-    /// The bytes are not a message of proto3.
+    /// The bytes are not a valid proto3 message.
     Malformed,
 }
 
@@ -55,7 +55,7 @@ impl Shape {
             let Some((field, items)) = self.0.iter().zip(&mut items).find(|(field, _)| field.number == number) else {
                 continue;
             };
-            let (total, more) = match field.item {
+            let (total, added) = match field.item {
                 Item::Varint if is_delimited => {
                     (&mut count.numbers, payload.iter().filter(|byte| **byte < 0x80).count())
                 }
@@ -64,7 +64,7 @@ impl Shape {
                 Item::Bytes => (&mut count.values, 1),
                 Item::Message(_) => (&mut count.messages, 1),
             };
-            (*total, *items) = (*total + more, *items + more);
+            (*total, *items) = (*total + added, *items + added);
             if *items > field.max_items {
                 return Err(BadMessage::TooManyItems(field.name, field.max_items));
             }
@@ -119,11 +119,11 @@ mod tests {
 
     #[test]
     fn no_message_has_more_fields_than_are_counted() {
-        fn widest(shape: &Shape) -> usize {
+        fn max_fields(shape: &Shape) -> usize {
             let nested =
-                shape.0.iter().map(|field| if let Item::Message(nested) = field.item { widest(nested) } else { 0 });
+                shape.0.iter().map(|field| if let Item::Message(nested) = field.item { max_fields(nested) } else { 0 });
             nested.fold(shape.0.len(), usize::max)
         }
-        assert!(endpoint::all().all(|endpoint| widest(endpoint.request) <= 32));
+        assert!(endpoint::all().all(|endpoint| max_fields(endpoint.request) <= 32));
     }
 }

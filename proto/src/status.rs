@@ -1,5 +1,5 @@
-//! What a status says beyond its code and message: details as gRPC's clients expect them, `google.rpc.Status` in
-//! `grpc-status-details-bin`, and whether its call ever left.
+//! Reads and writes the standard gRPC error details (`google.rpc.Status` in `grpc-status-details-bin`), and detects
+//! requests that were never sent.
 
 use std::error::Error as _;
 
@@ -8,7 +8,7 @@ use tonic::{ConnectError, Status};
 
 use crate::v1;
 
-/// The type of the details, as `google.rpc.Status` names it.
+/// Type URLs of the entries in `google.rpc.Status.details`.
 const FAILURE_TYPE: &str = "type.googleapis.com/dnc.v1.ImportFailure";
 const DIAGNOSTIC_TYPE: &str = "type.googleapis.com/dnc.v1.Diagnostic";
 
@@ -23,7 +23,7 @@ struct RpcStatus {
     details: Vec<prost_types::Any>,
 }
 
-/// The same status with the details of a failed import.
+/// Returns a copy of `status` with the details of a failed import.
 pub fn with_failure(status: &Status, failure: &v1::ImportFailure) -> Status {
     with_detail(status, FAILURE_TYPE, failure.encode_to_vec())
 }
@@ -33,7 +33,7 @@ pub fn failure_of(status: &Status) -> Option<v1::ImportFailure> {
     detail(status, FAILURE_TYPE)
 }
 
-/// The same status with a code and parameters.
+/// Returns a copy of `status` with a diagnostic code and its parameters.
 pub fn with_reason(status: &Status, reason: dnc_diagnostic::Reason) -> Status {
     with_detail(status, DIAGNOSTIC_TYPE, reason.message("").encode_to_vec())
 }
@@ -43,11 +43,12 @@ pub fn diagnostic_of(status: &Status) -> Option<v1::Diagnostic> {
     Some(v1::Diagnostic { message: status.message().into(), ..detail(status, DIAGNOSTIC_TYPE)? })
 }
 
-/// A released client may read only the first detail, so the new one goes where it was in 0.3: a failed import first, all else last.
+/// Adds a detail. A released client may read only the first one, so an import failure goes first, as in 0.3, and others
+/// go last.
 fn with_detail(status: &Status, type_url: &str, value: Vec<u8>) -> Status {
     let mut details = RpcStatus::decode(status.details()).unwrap_or_default().details;
-    let at = if type_url == FAILURE_TYPE { 0 } else { details.len() };
-    details.insert(at, prost_types::Any { type_url: type_url.into(), value });
+    let index = if type_url == FAILURE_TYPE { 0 } else { details.len() };
+    details.insert(index, prost_types::Any { type_url: type_url.into(), value });
     let rich = RpcStatus { code: status.code() as i32, message: status.message().into(), details };
     Status::with_details_and_metadata(
         status.code(),
@@ -62,7 +63,7 @@ fn detail<T: Message + Default>(status: &Status, type_url: &str) -> Option<T> {
     T::decode(rich.details.into_iter().find(|any| any.type_url == type_url)?.value.as_slice()).ok()
 }
 
-/// Whether a call reached nobody, because no connection opened.
+/// Whether the request was never sent, because the connection could not be established.
 pub fn never_left(status: &Status) -> bool {
     std::iter::successors(status.source(), |&error| error.source()).any(|error| error.is::<ConnectError>())
 }
@@ -72,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn details_come_back_out_of_a_status_and_others_are_none() {
+    fn import_failure_round_trips_through_status() {
         let plain = Status::failed_precondition("held");
         let failure = v1::ImportFailure { registry: "federal".into(), held_version: 7, ..Default::default() };
         let status = with_failure(&plain, &failure);

@@ -1,12 +1,12 @@
-//! Which of the voters that are spoken of belong to the meta group.
+//! Membership and quorum of the meta group (the Raft group that stores the catalog), derived from a [`VotersResponse`].
 
 use crate::internal::{VoterSeen, VoterState, VotersResponse};
 
 // === impl VoterSeen ===
 
 impl VoterSeen {
-    /// It belongs to the group, whether or not it answers; else it is only configured.
-    pub fn belongs(&self) -> bool {
+    /// Whether the voter is a member of the group, reachable or not, as opposed to only configured.
+    pub fn is_member(&self) -> bool {
         !matches!(self.state(), VoterState::New | VoterState::Outside)
     }
 }
@@ -14,13 +14,13 @@ impl VoterSeen {
 // === impl VotersResponse ===
 
 impl VotersResponse {
-    /// Those that belong to the group.
+    /// The voters that are members of the group.
     pub fn members(&self) -> impl Iterator<Item = &VoterSeen> {
-        self.voters.iter().filter(|voter| voter.belongs())
+        self.voters.iter().filter(|voter| voter.is_member())
     }
 
-    /// A majority of those that have a vote takes part, and somebody leads them.
-    pub fn decides(&self) -> bool {
+    /// Whether the group has a leader and a majority of its voters is participating.
+    pub fn has_quorum(&self) -> bool {
         let voting = self.voters.iter().filter(|voter| voter.state() == VoterState::Votes).count();
         let votes = if self.votes > 0 { self.votes as usize } else { self.voters.len() };
         self.leader > 0 && voting > votes / 2

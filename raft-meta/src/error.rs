@@ -1,39 +1,39 @@
-//! Why a voter stopped, other than by being told to.
+//! Fatal errors of a meta voter.
 
 use dnc_consensus::{GroupError, HostError, StoreError};
-use dnc_core::release::TooOld;
+use dnc_core::release::ReleaseTooOldError;
 
-use crate::bootstrap::{BootstrapError, Refused};
-use crate::options::BadOptions;
+use crate::bootstrap::{BootstrapError, JoinRejection};
+use crate::options::MetaOptionsError;
 
-/// A voter could not start, or could not go on.
+/// Why a voter failed to start or had to exit.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The options contradict each other.
     #[error("invalid meta voter settings")]
-    Options(#[from] BadOptions),
+    Options(#[from] MetaOptionsError),
     /// The store cannot be used.
     #[error("failed to open the meta voter's store")]
     Store(#[from] StoreError),
-    /// The store takes no writes any more, and was let go of too late to be opened anew now.
+    /// The store became read-only and did not close in time to be reopened.
     #[error("the store did not close; restart the voter")]
     NotClosed,
-    /// It is not, or may not be, part of the meta group.
+    /// The voter cannot join the meta group, or is no longer allowed in it.
     #[error("failed to join the meta group")]
     Bootstrap(#[from] BootstrapError),
-    /// The cluster has gone on without its release.
+    /// This release is too old for the cluster's feature level.
     #[error(transparent)]
-    TooOld(#[from] TooOld),
+    TooOld(#[from] ReleaseTooOldError),
     /// A listener cannot be used.
-    #[error("failed to listen for {what}")]
+    #[error("failed to listen for {service}")]
     Listen {
-        /// Whose calls.
-        what: &'static str,
+        /// The service that the listener is for.
+        service: &'static str,
         /// The cause.
         #[source]
         source: std::io::Error,
     },
-    /// The service broke.
+    /// The gRPC server failed.
     #[error("the meta service failed")]
     Serve(#[source] tonic::transport::Error),
     /// Replication cannot be started.
@@ -42,7 +42,7 @@ pub enum Error {
     /// The group cannot be started.
     #[error("failed to initialize the meta group")]
     Initialize(#[source] GroupError),
-    /// The replica gave up: its store or its state machine failed.
+    /// The Raft replica stopped because its store or state machine failed.
     #[error("the meta group replica stopped: {0}")]
     ReplicaStopped(String),
     /// A task of the voter panicked.
@@ -51,8 +51,8 @@ pub enum Error {
 }
 
 impl Error {
-    /// Whether the group goes on without this voter, as an operator wanted.
+    /// Whether the voter exited because an operator removed it from the group.
     pub fn is_removal(&self) -> bool {
-        matches!(self, Error::Bootstrap(BootstrapError::Refused(Refused::Removed { .. })))
+        matches!(self, Error::Bootstrap(BootstrapError::Rejected(JoinRejection::Removed { .. })))
     }
 }

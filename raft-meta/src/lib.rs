@@ -1,17 +1,22 @@
-//! The meta group: the voters that decide the catalog together, and how everybody else hears of it.
+//! The meta group: the Raft group of voters that stores the catalog (the cluster metadata) and distributes it to other
+//! processes.
 //!
-//! The catalog itself and its changes are in `dnc_core::catalog`; replication is in
-//! `dnc_consensus`. This crate joins the two and puts them on the network. It never answers a
-//! check and never carries a phone number: with the meta group down, checks go on.
+//! The catalog and its changes are defined in `dnc_core::catalog`, and replication is in `dnc_consensus`. This crate
+//! combines them and serves them over the network. It never serves a check or handles a phone number, so checks
+//! continue while the meta group is down.
 //!
-//! A voter: start at [`run`], which reads like a table of contents. [`bootstrap`] settles who the
-//! voters are, once; `machine` applies changes; `published_catalog` and `watch_stream` tell watchers of them;
-//! `service` is what the network sees; `reconcile` is what the leader does by itself, `rebalancer` how it moves replicas, and
-//! `level` how it raises the cluster's feature level, for which `routers` knows who follows the catalog;
-//! `voters` is how voters come, go, and begin anew; `issuer` gives processes their certificates. [`owner`] says whose a data folder is, a
-//! node's too.
+//! Start at [`run`], which ties the modules together:
 //!
-//! The caller's side, for nodes and routers, is `dnc_meta_client`.
+//! - [`bootstrap`] agrees on the initial voters, once.
+//! - `machine` applies changes, and `published_catalog` and `watch_stream` send them to watchers.
+//! - `service` is the gRPC API.
+//! - `reconcile`, `rebalancer` and `feature_level` are the leader's loops for initial setup, moving replicas and
+//!   raising the feature level. `routers` tracks the routers' releases for the last of these.
+//! - `voters` adds, removes and replaces voters.
+//! - `issuer` issues certificates to processes.
+//! - [`owner`] determines which process, voter or node, owns a data directory.
+//!
+//! The client for nodes and routers is `dnc_meta_client`.
 
 pub mod bootstrap;
 mod error;
@@ -32,8 +37,8 @@ mod voters;
 mod watch_stream;
 
 pub use self::error::Error;
-pub use self::issuer::{BadToken, Issuer, IssuerError};
+pub use self::issuer::{Issuer, IssuerError, ParseTokenError};
 pub use self::machine::CatalogMachine;
-pub use self::options::{BadOptions, BadVoter, Options, Voter};
+pub use self::options::{MetaOptionsError, Options, ParseVoterError, Voter};
 pub use self::published_catalog::PublishedCatalog;
 pub use self::run::{Listeners, run};

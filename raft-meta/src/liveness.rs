@@ -1,31 +1,31 @@
-//! Who answers the leader and who does not, so that its log says each change once: for whoever reads it at night.
+//! Tracks which peers the leader cannot reach, so that each transition is logged only once.
 
 use std::collections::BTreeSet;
 
-/// Those who do not answer, as was said last.
+/// The peers that were unreachable at the last update.
 #[derive(Debug, Default)]
-pub(crate) struct SilenceLog {
-    silent: BTreeSet<u64>,
+pub(crate) struct LivenessTracker {
+    unreachable: BTreeSet<u64>,
 }
 
-/// What has changed since.
+/// The transitions since the previous update.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct LivenessChanges {
-    /// They have fallen silent.
-    pub(crate) gone: Vec<u64>,
-    /// They answer again.
-    pub(crate) back: Vec<u64>,
+    /// Peers that became unreachable.
+    pub(crate) down: Vec<u64>,
+    /// Peers that became reachable again.
+    pub(crate) recovered: Vec<u64>,
 }
 
-// === impl SilenceLog ===
+// === impl LivenessTracker ===
 
-impl SilenceLog {
-    /// Takes in who does not answer now, of all that there are. Who is not there any more is not spoken of.
-    pub(crate) fn see(&mut self, silent: BTreeSet<u64>, all: impl Fn(u64) -> bool) -> LivenessChanges {
-        let gone = silent.difference(&self.silent).copied().collect();
-        let back = self.silent.difference(&silent).copied().filter(|id| all(*id)).collect();
-        self.silent = silent;
-        LivenessChanges { gone, back }
+impl LivenessTracker {
+    /// Records the currently unreachable peers. A peer for which `exists` is false is not reported as recovered.
+    pub(crate) fn update(&mut self, unreachable: BTreeSet<u64>, exists: impl Fn(u64) -> bool) -> LivenessChanges {
+        let down = unreachable.difference(&self.unreachable).copied().collect();
+        let recovered = self.unreachable.difference(&unreachable).copied().filter(|id| exists(*id)).collect();
+        self.unreachable = unreachable;
+        LivenessChanges { down, recovered }
     }
 }
 
@@ -34,16 +34,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_falls_silent_or_comes_back_is_named_once() {
-        let mut attendance = SilenceLog::default();
-        let mut see = |silent: &[u64]| {
-            let LivenessChanges { gone, back } = attendance.see(silent.iter().copied().collect(), |id| id != 9);
-            (gone, back)
+    fn each_transition_is_reported_once() {
+        let mut tracker = LivenessTracker::default();
+        let mut update = |unreachable: &[u64]| {
+            let LivenessChanges { down, recovered } =
+                tracker.update(unreachable.iter().copied().collect(), |id| id != 9);
+            (down, recovered)
         };
-        assert_eq!(see(&[]), (vec![], vec![]));
-        assert_eq!(see(&[3, 9]), (vec![3, 9], vec![]));
-        assert_eq!(see(&[3, 9]), (vec![], vec![]));
-        assert_eq!(see(&[1]), (vec![1], vec![3]), "9 was retired meanwhile");
-        assert_eq!(see(&[]), (vec![], vec![1]));
+        assert_eq!(update(&[]), (vec![], vec![]));
+        assert_eq!(update(&[3, 9]), (vec![3, 9], vec![]));
+        assert_eq!(update(&[3, 9]), (vec![], vec![]));
+        assert_eq!(update(&[1]), (vec![1], vec![3]), "9 was retired meanwhile");
+        assert_eq!(update(&[]), (vec![], vec![1]));
     }
 }

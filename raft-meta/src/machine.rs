@@ -2,46 +2,47 @@
 
 use std::sync::Arc;
 
-use dnc_consensus::{Keyspace, LogPosition, Machine, MachineError, Transition};
-use dnc_core::catalog::{Catalog, Decision, Refusal};
+use dnc_consensus::{Keyspace, LogPosition, MachineError, StateMachine, Transition};
+use dnc_core::catalog::{Catalog, CatalogRejection, Decision};
 use dnc_core::codec::{self, CodecError};
-use dnc_core::release::{self, NoCatalog};
+use dnc_core::release::{self, OpenCatalogError};
 use parking_lot::Mutex;
 
 use crate::published_catalog::PublishedCatalog;
-use crate::stored::{Layout, NotRead, Writes};
+use crate::stored::{Layout, LoadError, Writes};
 
-/// A change that would make the encoded catalog larger is refused, by every voter alike: part of the state machine, not to be changed alone.
+/// A change that would grow the encoded catalog beyond this size is rejected. The limit is part of the state machine,
+/// so all voters must use the same value.
 const MAX_CATALOG_BYTES: usize = 24 << 20;
 
-/// Applies changes and publishes what comes of them.
+/// Applies committed changes and publishes the resulting catalogs.
 pub struct CatalogMachine {
     published: Arc<PublishedCatalog>,
-    /// How the catalog lies in the state. Changes come one at a time.
+    /// The catalog's storage layout. Changes are applied one at a time.
     layout: Mutex<Layout>,
 }
 
 // === impl CatalogMachine ===
 
 impl CatalogMachine {
-    /// A machine that publishes what it decides here.
+    /// Creates a state machine that publishes each new catalog to `published`.
     pub fn new(published: Arc<PublishedCatalog>) -> Self {
         Self { published, layout: Mutex::default() }
     }
 
-    fn refuse(&self, why: NoCatalog) -> MachineError {
-        if let NoCatalog::TooOld(too_old) = why {
-            self.published.outlived(too_old);
+    fn catalog_error(&self, error: OpenCatalogError) -> MachineError {
+        if let OpenCatalogError::TooOld(too_old) = error {
+            self.published.mark_too_old(too_old);
         }
-        MachineError::new(why)
+        MachineError::new(error)
     }
 }
 
-impl Machine for CatalogMachine {
+impl StateMachine for CatalogMachine {
     fn load(&self, state: &Keyspace) -> Result<(), MachineError> {
-        let (catalog, layout) = Layout::load(state).map_err(|why| match why {
-            NotRead::Machine(why) => why,
-            NotRead::Catalog(why) => self.refuse(why),
+        let (catalog, layout) = Layout::load(state).map_err(|error| match error {
+            LoadError::Machine(error) => error,
+            LoadError::Catalog(error) => self.catalog_error(error),
         })?;
         *self.layout.lock() = layout;
         self.published.replace(catalog);
@@ -50,11 +51,12 @@ impl Machine for CatalogMachine {
 
     fn apply(&self, command: &[u8], tx: &mut Transition<'_>) -> Result<Vec<u8>, MachineError> {
         let mut layout = self.layout.lock();
-        // A change that this release cannot read must stop the replica: to skip it is to differ.
-        let (decision, changed) = decide(&self.published.catalog(), *layout, command).map_err(MachineError::new)?;
+        // A change that this release cannot decode must stop the replica, which would diverge if it skipped the change.
+        let (decision, changed) =
+            evaluate_change(&self.published.catalog(), *layout, command).map_err(MachineError::new)?;
         if let Some((catalog, writes)) = changed {
-            release::check(catalog.level).map_err(|why| self.refuse(why.into()))?;
-            writes.put(tx);
+            release::check(catalog.level).map_err(|error| self.catalog_error(error.into()))?;
+            writes.apply_to(tx);
             tx.commit()?;
             *layout = writes.layout;
             self.published.publish(catalog, command.to_vec());
@@ -62,7 +64,7 @@ impl Machine for CatalogMachine {
         Ok(codec::encode(&decision))
     }
 
-    // Nobody asks the meta group for what is in its log and not applied yet.
+    // The meta group never serves unapplied log entries, so these hooks do nothing.
 
     fn appended(&self, _at: LogPosition, _command: &[u8]) {}
 
@@ -71,11 +73,11 @@ impl Machine for CatalogMachine {
     fn applied(&self, _at: LogPosition) {}
 }
 
-/// A decision, and what it changes.
-type Decided = (Decision, Option<(Catalog, Writes)>);
+/// A decision, with the new catalog and its writes if the catalog changed.
+type ApplyOutcome = (Decision, Option<(Catalog, Writes)>);
 
-/// What comes of a change: the decision, and the catalog with what is to be written if it changed.
-fn decide(before: &Catalog, layout: Layout, command: &[u8]) -> Result<Decided, CodecError> {
+/// Applies a change to a copy of `before`, and enforces the size limit.
+fn evaluate_change(before: &Catalog, layout: Layout, command: &[u8]) -> Result<ApplyOutcome, CodecError> {
     let mut catalog = before.clone();
     let decision = catalog.apply_encoded(command)?;
     if catalog.revision == before.revision {
@@ -83,7 +85,7 @@ fn decide(before: &Catalog, layout: Layout, command: &[u8]) -> Result<Decided, C
     }
     let writes = layout.writes(before, &mut catalog);
     if writes.bytes > MAX_CATALOG_BYTES {
-        let full = Refusal::Full("bytes".into());
+        let full = CatalogRejection::Full("bytes".into());
         return Ok((Decision::Refused(full), None));
     }
     Ok((decision, Some((catalog, writes))))
@@ -92,29 +94,30 @@ fn decide(before: &Catalog, layout: Layout, command: &[u8]) -> Result<Decided, C
 #[cfg(test)]
 mod tests {
     use super::*;
-    use dnc_core::catalog::{Change, Founding, NodeAddresses};
+    use dnc_core::catalog::{BootstrapConfig, Change, NodeAddresses};
 
     fn register(incarnation: u128, zone: String) -> Vec<u8> {
         codec::encode(&Change::RegisterNode {
             incarnation,
             addresses: NodeAddresses { service: "a:1".into(), raft: "a:2".into() },
             zone,
-            runs: Default::default(),
+            release: Default::default(),
         })
     }
 
     #[test]
     fn a_change_without_effect_writes_nothing() {
         let catalog = Catalog::default();
-        let (decision, changed) = decide(&catalog, Layout::default(), &register(1, "z".into())).expect("reads");
-        assert_eq!(decision, Decision::Refused(Refusal::NotFounded));
+        let (decision, changed) =
+            evaluate_change(&catalog, Layout::default(), &register(1, "z".into())).expect("the change should decode");
+        assert_eq!(decision, Decision::Refused(CatalogRejection::NotBootstrapped));
         assert!(changed.is_none());
     }
 
     #[test]
-    fn a_catalog_that_would_grow_too_large_is_refused_and_stays_as_it_is() {
+    fn change_beyond_size_limit_is_rejected() {
         let mut catalog = Catalog::default();
-        catalog.apply(Change::Found(Founding {
+        catalog.apply(Change::Bootstrap(BootstrapConfig {
             cluster: 1,
             log_key: [0; 32],
             shards: 16,
@@ -122,10 +125,12 @@ mod tests {
             initial_nodes: 3,
         }));
         let (decision, changed) =
-            decide(&catalog, Layout::default(), &register(1, "z".repeat(MAX_CATALOG_BYTES))).expect("reads");
-        assert_eq!(decision, Decision::Refused(Refusal::Full("bytes".into())));
+            evaluate_change(&catalog, Layout::default(), &register(1, "z".repeat(MAX_CATALOG_BYTES)))
+                .expect("the change should decode");
+        assert_eq!(decision, Decision::Refused(CatalogRejection::Full("bytes".into())));
         assert!(changed.is_none());
-        let (decision, changed) = decide(&catalog, Layout::default(), &register(1, "z".into())).expect("reads");
+        let (decision, changed) =
+            evaluate_change(&catalog, Layout::default(), &register(1, "z".into())).expect("the change should decode");
         assert_eq!(decision, Decision::Node { id: 1, revision: 2 });
         assert_eq!(changed.expect("changed").0.nodes.len(), 1);
     }

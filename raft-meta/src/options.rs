@@ -1,4 +1,4 @@
-//! What a voter of the meta group is told when it starts.
+//! The startup configuration of a meta voter.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -10,34 +10,34 @@ use dnc_core::catalog::{MAX_NODES, MAX_SHARDS};
 use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::bootstrap::member::VOTER_IDS;
+use crate::bootstrap::member::VOTER_ID_LIMIT;
 
-/// Most voters: more only make decisions slower.
+/// More voters would only slow down commits.
 pub(crate) const MAX_VOTERS: usize = 7;
 
-/// How a voter is set up.
+/// A meta voter's configuration.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Options {
-    /// This voter's id, one of those in `voters`.
+    /// This voter's ID, which must be in `voters`.
     pub id: u64,
-    /// Folder for everything that it keeps.
+    /// The directory for all of this voter's data.
     pub data_dir: PathBuf,
-    /// All voters, this one included: a list of texts, or one text with commas.
+    /// All voters, including this one, as a list of strings or one comma-separated string.
     #[serde(deserialize_with = "voters")]
     pub voters: Vec<Voter>,
-    /// Shards that the cluster is founded with; without meaning afterwards.
+    /// The number of shards. Used only at bootstrap.
     #[serde(default = "default_shards")]
     pub shards: u32,
-    /// Replicas of each shard; without meaning after the founding.
+    /// The number of replicas per shard. Used only at bootstrap.
     #[serde(default = "default_replication")]
     pub replication: u32,
-    /// Nodes that must have joined before the shards are placed; without meaning after the founding.
+    /// How many nodes must join before the shards are placed. Used only at bootstrap.
     #[serde(default = "default_initial_nodes")]
     pub initial_nodes: u32,
-    /// A node that has been away for so many seconds has its replicas made anew on others; 0 for never.
+    /// A node's replicas are rebuilt on other nodes after it has been down for this many seconds. 0 means never.
     #[serde(default = "default_replace_after_s")]
     pub replace_after_s: u64,
-    /// So many damaged nodes may be replaced by themselves at a time; 0 for none.
+    /// How many corrupt nodes may be replaced automatically at the same time. 0 disables this.
     #[serde(default = "default_repairs_at_once")]
     pub repairs_at_once: usize,
     /// Whether replicas are moved onto new nodes without an operator.
@@ -46,63 +46,64 @@ pub struct Options {
     /// Failure zone, for the cluster status.
     #[serde(default)]
     pub zone: String,
-    /// When the disk counts as full or stalled: then the voter leaves leading and writing to others.
+    /// The thresholds for a full or stalled disk, at which the voter gives up leadership and stops writing.
     #[serde(default = "default_disk")]
     pub disk: DiskOptions,
     /// Timing of the Raft group.
     #[serde(default)]
     pub raft: HostOptions,
-    /// Whether it serves whoever reaches it, and that is meant. Others are told.
+    /// Whether the voter deliberately accepts unauthenticated connections. This is reported to other processes.
     #[serde(skip)]
     pub is_open: bool,
-    /// Whether all members of the cluster run in this process, and so are of this release.
+    /// Whether the whole cluster runs in this process, and therefore on this release.
     #[serde(skip)]
     pub is_one_process: bool,
 }
 
-/// One voter and where it listens; as text `id=host:port/host:port`, the service first, then raft.
+/// A voter's ID and addresses. The text form is `id=host:port/host:port`, with the service address before the Raft
+/// address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Voter {
-    /// Its id, from 1 to 999.
+    /// The voter ID, from 1 to 999.
     pub id: u64,
-    /// Where nodes, routers and the other voters' bootstrap reach it.
+    /// The gRPC address for nodes, routers, and other voters during bootstrap.
     pub service: String,
-    /// Where the other voters' Raft reaches it.
+    /// The address for Raft traffic from other voters.
     pub raft: String,
 }
 
-/// Text that describes no voter.
+/// The text is not a valid [`Voter`].
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error(
     "invalid voter {0:?}: expected id=host:port/host:port (service address, then Raft address), with an ID from 1 \
      to 999"
 )]
-pub struct BadVoter(String);
+pub struct ParseVoterError(String);
 
-/// Options that make no meta group.
+/// Why [`Options`] are invalid.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-pub enum BadOptions {
+pub enum MetaOptionsError {
     /// No voters, or too many.
     #[error("a meta group must have 1 to {MAX_VOTERS} voters, but {0} are listed")]
     VoterCount(usize),
-    /// An id twice.
+    /// A voter ID is listed twice.
     #[error("voter {0} is listed twice")]
-    VoterTwice(u64),
-    /// This voter is not among them.
+    DuplicateVoter(u64),
+    /// This voter is not in the voter list.
     #[error("this is voter {0}, which is not in the voter list")]
     NotAVoter(u64),
-    /// The numbers for founding do not fit each other.
+    /// The bootstrap settings are out of range or inconsistent.
     #[error(
         "a cluster must have 1 to {MAX_SHARDS} shards, 1 to 7 replicas per shard, and at least as many initial \
          nodes as replicas (at most {MAX_NODES}); the settings have {shards} shards, {replication} replicas and \
          {initial_nodes} initial nodes"
     )]
-    Founding {
-        /// Shards asked for.
+    BootstrapSettings {
+        /// The configured number of shards.
         shards: u32,
-        /// Replicas asked for.
+        /// The configured number of replicas per shard.
         replication: u32,
-        /// Initial nodes asked for.
+        /// The configured number of initial nodes.
         initial_nodes: u32,
     },
 }
@@ -115,7 +116,7 @@ fn default_replication() -> u32 {
     3
 }
 
-/// Longer than a machine needs to start again.
+/// Longer than a machine takes to reboot.
 fn default_replace_after_s() -> u64 {
     900
 }
@@ -124,7 +125,8 @@ fn default_repairs_at_once() -> usize {
     1
 }
 
-/// Less room than a node needs: on a disk that they share the nodes take no writes first, and how to make room can be decided yet.
+/// Lower thresholds than a node's. On a shared disk the nodes stop writing first, and the meta group can still commit
+/// the changes that free space.
 fn default_disk() -> DiskOptions {
     DiskOptions { free_mib_min: 128, free_percent_min: 0, ..DiskOptions::default() }
 }
@@ -136,7 +138,7 @@ fn default_initial_nodes() -> u32 {
 // === impl Options ===
 
 impl Options {
-    /// Options for one voter, all else at its default.
+    /// Creates options for one voter, with defaults for all other settings.
     pub fn new(id: u64, data_dir: PathBuf, voters: Vec<Voter>) -> Self {
         Self {
             id,
@@ -156,26 +158,26 @@ impl Options {
         }
     }
 
-    /// Finds what cannot work before anything is written or listened to.
-    pub fn check(&self) -> Result<(), BadOptions> {
+    /// Validates the options. Call it before writing any data or serving requests.
+    pub fn check(&self) -> Result<(), MetaOptionsError> {
         if !(1..=MAX_VOTERS).contains(&self.voters.len()) {
-            return Err(BadOptions::VoterCount(self.voters.len()));
+            return Err(MetaOptionsError::VoterCount(self.voters.len()));
         }
         let mut ids = BTreeSet::new();
         for voter in &self.voters {
             if !ids.insert(voter.id) {
-                return Err(BadOptions::VoterTwice(voter.id));
+                return Err(MetaOptionsError::DuplicateVoter(voter.id));
             }
         }
         if !ids.contains(&self.id) {
-            return Err(BadOptions::NotAVoter(self.id));
+            return Err(MetaOptionsError::NotAVoter(self.id));
         }
-        let fits = (1..=MAX_SHARDS).contains(&self.shards)
+        let is_valid = (1..=MAX_SHARDS).contains(&self.shards)
             && (1..=7).contains(&self.replication)
             && self.initial_nodes >= self.replication
             && self.initial_nodes as usize <= MAX_NODES;
-        if !fits {
-            return Err(BadOptions::Founding {
+        if !is_valid {
+            return Err(MetaOptionsError::BootstrapSettings {
                 shards: self.shards,
                 replication: self.replication,
                 initial_nodes: self.initial_nodes,
@@ -194,21 +196,21 @@ impl fmt::Display for Voter {
 }
 
 impl FromStr for Voter {
-    type Err = BadVoter;
+    type Err = ParseVoterError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let bad = || BadVoter(text.to_owned());
+        let bad = || ParseVoterError(text.to_owned());
         let (id, addresses) = text.trim().split_once('=').ok_or_else(bad)?;
         let (service, raft) = addresses.split_once('/').ok_or_else(bad)?;
         let id: u64 = id.parse().map_err(|_| bad())?;
-        if !(1..VOTER_IDS).contains(&id) || !is_address(service) || !is_address(raft) {
+        if !(1..VOTER_ID_LIMIT).contains(&id) || !is_address(service) || !is_address(raft) {
             return Err(bad());
         }
         Ok(Self { id, service: service.to_owned(), raft: raft.to_owned() })
     }
 }
 
-/// Whether it is `host:port`; the host is not resolved.
+/// Whether `text` has the form `host:port`. The host is not resolved.
 fn is_address(text: &str) -> bool {
     text.rsplit_once(':').is_some_and(|(host, port)| {
         !host.is_empty()
@@ -229,11 +231,11 @@ impl<'de> Deserialize<'de> for Voter {
     }
 }
 
-/// A list of voters, from a list (files) or from one text with commas (flags and the environment).
+/// Deserializes voters from a list (config files) or a comma-separated string (flags and environment variables).
 fn voters<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Voter>, D::Error> {
-    struct Either;
+    struct VoterListVisitor;
 
-    impl<'de> Visitor<'de> for Either {
+    impl<'de> Visitor<'de> for VoterListVisitor {
         type Value = Vec<Voter>;
 
         fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -253,51 +255,51 @@ fn voters<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Voter>, D::E
         }
     }
 
-    deserializer.deserialize_any(Either)
+    deserializer.deserialize_any(VoterListVisitor)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn three() -> Vec<Voter> {
+    fn three_voters() -> Vec<Voter> {
         ["1=a:1/a:2", "2=b:1/b:2", "3=[::1]:1/c.example:2"].iter().map(|text| text.parse().expect("a voter")).collect()
     }
 
     #[test]
-    fn a_voter_reads_back_from_its_text() {
-        for voter in three() {
+    fn voter_round_trips_through_text() {
+        for voter in three_voters() {
             assert_eq!(voter.to_string().parse(), Ok(voter));
         }
         for bad in ["", "1", "1=a:1", "0=a:1/a:2", "1000=a:1/a:2", "x=a:1/a:2", "1=a/a:2", "1=:1/a:2", "1=a:1/a:0"] {
-            assert_eq!(bad.parse::<Voter>(), Err(BadVoter(bad.to_owned())), "{bad}");
+            assert_eq!(bad.parse::<Voter>(), Err(ParseVoterError(bad.to_owned())), "{bad}");
         }
     }
 
     #[test]
-    fn voters_come_as_a_list_or_with_commas() {
+    fn voters_parse_from_list_or_comma_separated_string() {
         let list = r#"{"id":1,"data_dir":"d","voters":["1=a:1/a:2","2=b:1/b:2"]}"#;
         let commas = r#"{"id":1,"data_dir":"d","voters":"1=a:1/a:2, 2=b:1/b:2"}"#;
         for text in [list, commas] {
             let options: Options = serde_json::from_str(text).expect("options");
-            assert_eq!(options.voters, three()[..2]);
+            assert_eq!(options.voters, three_voters()[..2]);
             assert_eq!((options.shards, options.replication), (16, 3));
         }
     }
 
     #[test]
-    fn options_that_make_no_group_are_refused() {
-        let good = Options::new(1, "d".into(), three());
+    fn invalid_options_are_rejected() {
+        let good = Options::new(1, "d".into(), three_voters());
         assert_eq!(good.check(), Ok(()));
-        let with = |change: fn(&mut Options)| {
+        let error_with = |change: fn(&mut Options)| {
             let mut options = good.clone();
             change(&mut options);
-            options.check().expect_err("refused")
+            options.check().expect_err("the options should be rejected")
         };
-        assert_eq!(with(|o| o.voters.clear()), BadOptions::VoterCount(0));
-        assert_eq!(with(|o| o.voters[1].id = 1), BadOptions::VoterTwice(1));
-        assert_eq!(with(|o| o.id = 9), BadOptions::NotAVoter(9));
-        assert!(matches!(with(|o| o.initial_nodes = 2), BadOptions::Founding { .. }));
-        assert!(matches!(with(|o| o.shards = 0), BadOptions::Founding { .. }));
+        assert_eq!(error_with(|o| o.voters.clear()), MetaOptionsError::VoterCount(0));
+        assert_eq!(error_with(|o| o.voters[1].id = 1), MetaOptionsError::DuplicateVoter(1));
+        assert_eq!(error_with(|o| o.id = 9), MetaOptionsError::NotAVoter(9));
+        assert!(matches!(error_with(|o| o.initial_nodes = 2), MetaOptionsError::BootstrapSettings { .. }));
+        assert!(matches!(error_with(|o| o.shards = 0), MetaOptionsError::BootstrapSettings { .. }));
     }
 }

@@ -1,52 +1,52 @@
-//! The catalog as this voter has applied it, and the changes as they come, for whoever watches.
+//! The catalog as this voter has applied it, and a broadcast of its changes to watchers.
 
 use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwap;
 use dnc_core::catalog::Catalog;
-use dnc_core::release::TooOld;
+use dnc_core::release::ReleaseTooOldError;
 use dnc_proto::internal::CatalogChange;
 use tokio::sync::{broadcast, watch};
 
 use crate::watch_stream::CatalogWatch;
 
-/// Changes kept for watchers that are behind. One that is further behind gets a snapshot instead.
-const CHANGES_KEPT: usize = 256;
+/// The number of changes buffered for lagging watchers. A watcher that lags further gets a snapshot instead.
+const MAX_BUFFERED_CHANGES: usize = 256;
 
-/// Where the machine publishes, after the catalog is on disk.
+/// The latest catalog, which the state machine publishes after writing it to disk.
 pub struct PublishedCatalog {
     catalog: ArcSwap<Catalog>,
-    /// The catalog's revision, for those who wait for it to change.
+    /// The catalog's revision, for tasks that wait for a change.
     revision: watch::Sender<u64>,
-    notes: broadcast::Sender<Note>,
-    /// This voter's id, as the metrics name it: one process can hold several voters.
+    notifications: broadcast::Sender<CatalogNotification>,
+    /// This voter's ID as a metric label, since one process can run several voters.
     voter: String,
-    /// The cluster has gone on without this release.
-    too_old: OnceLock<TooOld>,
+    /// Set if this release is too old for the cluster's feature level.
+    too_old: OnceLock<ReleaseTooOldError>,
 }
 
-/// What happened to the catalog.
+/// A notification to watchers.
 #[derive(Clone, Debug)]
-pub(crate) enum Note {
-    /// One change.
+pub(crate) enum CatalogNotification {
+    /// One change was applied.
     Changed(Arc<CatalogChange>),
-    /// It was loaded as a whole: from disk, or from another voter's snapshot.
+    /// The whole catalog was loaded, from disk or from another voter's snapshot.
     Replaced,
 }
 
 // === impl PublishedCatalog ===
 
 impl PublishedCatalog {
-    /// Nothing decided yet. `voter` is how the metrics name this voter.
+    /// Starts with an empty catalog. `voter` is the label for metrics.
     pub fn new(voter: u64) -> Self {
-        Self::with_capacity(voter, CHANGES_KEPT)
+        Self::with_capacity(voter, MAX_BUFFERED_CHANGES)
     }
 
-    pub(crate) fn with_capacity(voter: u64, changes_kept: usize) -> Self {
+    pub(crate) fn with_capacity(voter: u64, capacity: usize) -> Self {
         Self {
             catalog: ArcSwap::default(),
             revision: watch::Sender::new(0),
-            notes: broadcast::Sender::new(changes_kept),
+            notifications: broadcast::Sender::new(capacity),
             voter: voter.to_string(),
             too_old: OnceLock::new(),
         }
@@ -57,65 +57,66 @@ impl PublishedCatalog {
         self.catalog.load_full()
     }
 
-    /// Publishes the catalog that one change made. Called by the machine alone, one at a time.
+    /// Publishes the catalog that results from `change`. Only the state machine calls this, and never concurrently.
     pub(crate) fn publish(&self, catalog: Catalog, change: Vec<u8>) {
         let from_revision = self.catalog.load().revision;
-        self.show(catalog);
-        let note = Note::Changed(Arc::new(CatalogChange { from_revision, change }));
-        // Nobody may be watching.
-        let _ = self.notes.send(note);
+        self.install(catalog);
+        let notification = CatalogNotification::Changed(Arc::new(CatalogChange { from_revision, change }));
+        // Sending fails only if there are no watchers.
+        let _ = self.notifications.send(notification);
     }
 
-    /// Publishes a catalog that was loaded as a whole.
+    /// Publishes a catalog that was loaded from disk or from a snapshot.
     pub(crate) fn replace(&self, catalog: Catalog) {
-        self.show(catalog);
-        let _ = self.notes.send(Note::Replaced);
+        self.install(catalog);
+        let _ = self.notifications.send(CatalogNotification::Replaced);
     }
 
-    /// Before the notes go out: a watcher that subscribes in between sees the change in its snapshot.
-    fn show(&self, catalog: Catalog) {
+    /// Must run before the notification is sent, so that a watcher that subscribes in between finds the change in its
+    /// snapshot.
+    fn install(&self, catalog: Catalog) {
         let revision = catalog.revision;
-        self.count(&catalog);
+        self.record_gauges(&catalog);
         self.catalog.store(Arc::new(catalog));
         self.revision.send_replace(revision);
         metrics::gauge!("dnc_catalog_revision", "voter" => self.voter.clone()).set(revision as f64);
     }
 
-    /// What there should be, to be held against what nodes say there is.
-    fn count(&self, catalog: &Catalog) {
+    /// Exports the expected counts, for comparison with those that the nodes report.
+    fn record_gauges(&self, catalog: &Catalog) {
         let gauge = |name: &'static str, value: usize| {
             metrics::gauge!(name, "voter" => self.voter.clone()).set(value as f64);
         };
         gauge("dnc_catalog_nodes", catalog.nodes.len());
         gauge("dnc_catalog_shards", catalog.shard_map.replicas.len());
-        // Also those that a recovered shard lacks yet.
-        gauge("dnc_catalog_replicas", catalog.places().iter().map(Vec::len).sum());
+        // Includes the replicas that a recovered shard is still missing.
+        gauge("dnc_catalog_replicas", catalog.replica_slots().iter().map(Vec::len).sum());
         gauge("dnc_catalog_recoveries", catalog.recoveries.past.len());
     }
 
-    /// What a watcher that has `revision` gets from here on.
+    /// Opens a stream of the updates after `revision`.
     pub(crate) fn updates(self: &Arc<Self>, revision: u64) -> CatalogWatch {
-        CatalogWatch::new(Arc::clone(self), self.notes.subscribe(), revision)
+        CatalogWatch::new(Arc::clone(self), self.notifications.subscribe(), revision)
     }
 
-    /// Notes that the next catalog is not for this release. Called by the machine, which stops then.
-    pub(crate) fn outlived(&self, by: TooOld) {
-        // The first one counts.
-        let _ = self.too_old.set(by);
+    /// Records that this release does not support the next catalog. The state machine calls this before it stops.
+    pub(crate) fn mark_too_old(&self, error: ReleaseTooOldError) {
+        // Keep the first error.
+        let _ = self.too_old.set(error);
     }
 
-    /// Why this voter cannot go on, if it is because the cluster has gone on without its release.
-    pub(crate) fn too_old(&self) -> Option<TooOld> {
+    /// Returns the error if the voter must stop because its release is too old for the cluster.
+    pub(crate) fn too_old(&self) -> Option<ReleaseTooOldError> {
         self.too_old.get().copied()
     }
 
-    /// Wakes when the catalog changes.
+    /// Returns a receiver that gets each new revision.
     pub(crate) fn revisions(&self) -> watch::Receiver<u64> {
         self.revision.subscribe()
     }
 
-    /// This voter's id, as the metrics name it.
-    pub(crate) fn voter(&self) -> &str {
+    /// This voter's ID as a metric label.
+    pub(crate) fn voter_label(&self) -> &str {
         &self.voter
     }
 }

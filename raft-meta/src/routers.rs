@@ -1,4 +1,5 @@
-//! The routers that follow the catalog here, and what they run: the catalog does not know them, and the cluster's level waits for them.
+//! Tracks the routers that watch the catalog on this voter, and their releases. Routers are not in the catalog, but the
+//! cluster's feature level must wait for their upgrade.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -6,127 +7,126 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_core::release::Release;
-use dnc_meta_client::release_message;
+use dnc_meta_client::release_to_proto;
 use dnc_proto::internal as wire;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// A router that has followed no voter for so long is gone.
-const GONE: Duration = Duration::from_secs(300);
-/// Most routers that are remembered.
+/// A router is forgotten after this long without an open watch.
+const ROUTER_TTL: Duration = Duration::from_secs(300);
 const MAX_ROUTERS: usize = 4_096;
-/// Longest address of one.
-const MAX_ADDRESS: usize = 300;
+const MAX_ADDRESS_LEN: usize = 300;
 
-/// The routers that follow the catalog here, or did a moment ago.
+/// The routers that watch this voter, or did so recently.
 #[derive(Default)]
-pub(crate) struct Routers {
-    /// By where they serve.
-    seen: Mutex<BTreeMap<String, Seen>>,
+pub(crate) struct RouterTracker {
+    /// Keyed by the router's gRPC address.
+    entries: Mutex<BTreeMap<String, RouterEntry>>,
 }
 
-struct Seen {
-    /// What it said as it opened those of its watches that are open, by their numbers.
+struct RouterEntry {
+    /// The release reported by each open watch, by watch ID.
     watches: BTreeMap<u64, Release>,
-    /// How many it has opened.
-    opened: u64,
-    /// What it said in the last one that has ended.
-    before: Release,
-    /// How far its clock was off as it opened the last one, milliseconds.
-    clock_off_ms: i64,
-    /// When its certificate ended then, milliseconds since 1970.
-    certificate_ends_ms: u64,
-    /// When it was there last.
-    last: Instant,
+    /// The number of watches opened so far, which is also the latest watch ID.
+    watch_count: u64,
+    /// The release reported by the most recently closed watch.
+    last_release: Release,
+    /// The router's clock offset when it opened its latest watch.
+    clock_offset_ms: i64,
+    /// The router's certificate expiry when it opened its latest watch, in Unix milliseconds.
+    certificate_expires_ms: u64,
+    /// When the router was last connected.
+    last_seen: Instant,
 }
 
-/// A router, for as long as its watch is open.
-pub(crate) struct Following {
-    routers: Arc<Routers>,
+/// Keeps a router registered as connected until dropped.
+pub(crate) struct RouterGuard {
+    routers: Arc<RouterTracker>,
     address: String,
-    watch: u64,
+    watch_id: u64,
 }
 
-// === impl Routers ===
+// === impl RouterTracker ===
 
-impl Routers {
-    /// Takes a router in that opens a watch; `peer` is where it calls from.
-    pub(crate) fn follows(self: &Arc<Self>, router: wire::Router, peer: Option<SocketAddr>) -> Option<Following> {
-        let address = reached_at(&router.address, peer.map(|peer| peer.ip()));
-        let mut seen = self.seen.lock();
-        seen.retain(|_, known| !known.is_gone());
-        if address.len() > MAX_ADDRESS || seen.len() >= MAX_ROUTERS && !seen.contains_key(&address) {
+impl RouterTracker {
+    /// Registers a router's new watch. `peer` is the connection's remote address. Returns `None` if the address is too
+    /// long or the table is full.
+    pub(crate) fn register(self: &Arc<Self>, router: wire::Router, peer: Option<SocketAddr>) -> Option<RouterGuard> {
+        let address = effective_address(&router.address, peer.map(|peer| peer.ip()));
+        let mut entries = self.entries.lock();
+        entries.retain(|_, entry| !entry.is_expired());
+        if address.len() > MAX_ADDRESS_LEN || entries.len() >= MAX_ROUTERS && !entries.contains_key(&address) {
             return None;
         }
-        let runs = release(router.runs);
+        let release = release_from_proto(router.runs);
         let now = Instant::now();
-        let new = || Seen {
+        let new = || RouterEntry {
             watches: BTreeMap::new(),
-            opened: 0,
-            before: runs.clone(),
-            clock_off_ms: 0,
-            certificate_ends_ms: 0,
-            last: now,
+            watch_count: 0,
+            last_release: release.clone(),
+            clock_offset_ms: 0,
+            certificate_expires_ms: 0,
+            last_seen: now,
         };
-        let known = seen.entry(address.clone()).or_insert_with(new);
-        known.opened += 1;
-        known.clock_off_ms = router.clock_off_ms;
-        known.certificate_ends_ms = router.certificate_ends_ms;
-        let watch = known.opened;
-        known.watches.insert(watch, runs);
-        Some(Following { routers: Arc::clone(self), address, watch })
+        let entry = entries.entry(address.clone()).or_insert_with(new);
+        entry.watch_count += 1;
+        entry.clock_offset_ms = router.clock_off_ms;
+        entry.certificate_expires_ms = router.certificate_ends_ms;
+        let watch_id = entry.watch_count;
+        entry.watches.insert(watch_id, release);
+        Some(RouterGuard { routers: Arc::clone(self), address, watch_id })
     }
 
-    /// All of them.
-    pub(crate) fn told(&self) -> Vec<wire::Router> {
-        let mut seen = self.seen.lock();
-        seen.retain(|_, known| !known.is_gone());
-        let router = |(address, known): (&String, &Seen)| wire::Router {
+    /// Lists all routers that have not expired.
+    pub(crate) fn to_proto(&self) -> Vec<wire::Router> {
+        let mut entries = self.entries.lock();
+        entries.retain(|_, entry| !entry.is_expired());
+        let router = |(address, entry): (&String, &RouterEntry)| wire::Router {
             address: address.clone(),
-            runs: Some(release_message(known.runs())),
-            ago_ms: if known.watches.is_empty() {
-                u32::try_from(known.last.elapsed().as_millis()).unwrap_or(u32::MAX)
+            runs: Some(release_to_proto(entry.release())),
+            ago_ms: if entry.watches.is_empty() {
+                u32::try_from(entry.last_seen.elapsed().as_millis()).unwrap_or(u32::MAX)
             } else {
                 0
             },
-            clock_off_ms: known.clock_off_ms,
-            certificate_ends_ms: known.certificate_ends_ms,
+            clock_off_ms: entry.clock_offset_ms,
+            certificate_ends_ms: entry.certificate_expires_ms,
         };
-        seen.iter().map(router).collect()
+        entries.iter().map(router).collect()
     }
 }
 
-impl Seen {
-    fn is_gone(&self) -> bool {
-        self.watches.is_empty() && self.last.elapsed() > GONE
+impl RouterEntry {
+    fn is_expired(&self) -> bool {
+        self.watches.is_empty() && self.last_seen.elapsed() > ROUTER_TTL
     }
 
-    /// Of two that say that they are at one address, the older one counts.
-    fn runs(&self) -> &Release {
-        self.watches.values().min_by_key(|runs| runs.level).unwrap_or(&self.before)
+    /// If several routers claim one address, returns the oldest release.
+    fn release(&self) -> &Release {
+        self.watches.values().min_by_key(|release| release.level).unwrap_or(&self.last_release)
     }
 }
 
-// === impl Following ===
+// === impl RouterGuard ===
 
-impl Drop for Following {
+impl Drop for RouterGuard {
     fn drop(&mut self) {
-        if let Some(known) = self.routers.seen.lock().get_mut(&self.address) {
-            if let Some(runs) = known.watches.remove(&self.watch) {
-                known.before = runs;
+        if let Some(entry) = self.routers.entries.lock().get_mut(&self.address) {
+            if let Some(release) = entry.watches.remove(&self.watch_id) {
+                entry.last_release = release;
             }
-            known.last = Instant::now();
+            entry.last_seen = Instant::now();
         }
     }
 }
 
-/// What several voters say, put together: routers go from one to another, so the voter that saw one last knows what it runs.
-pub(crate) fn merge(told: impl IntoIterator<Item = wire::Router>) -> Vec<wire::Router> {
+/// Merges several voters' router lists. Routers switch voters, so the most recent report of each router wins.
+pub(crate) fn merge(reports: impl IntoIterator<Item = wire::Router>) -> Vec<wire::Router> {
     let mut merged: BTreeMap<String, wire::Router> = BTreeMap::new();
-    let key = |router: &wire::Router| (router.ago_ms, router.runs.as_ref().map_or(0, |runs| runs.level));
-    for router in told {
+    let key = |router: &wire::Router| (router.ago_ms, router.runs.as_ref().map_or(0, |release| release.level));
+    for router in reports {
         match merged.get(&router.address) {
-            Some(known) if key(known) <= key(&router) => {}
+            Some(entry) if key(entry) <= key(&router) => {}
             _ => {
                 merged.insert(router.address.clone(), router);
             }
@@ -135,16 +135,18 @@ pub(crate) fn merge(told: impl IntoIterator<Item = wire::Router>) -> Vec<wire::R
     merged.into_values().collect()
 }
 
-/// What a message says; who says nothing runs release 0.1.
-pub(crate) fn release(told: Option<wire::Release>) -> Release {
-    told.map_or_else(Release::default, |told| Release { version: told.version, level: told.level })
+/// Converts a protobuf release. A peer that reports none runs release 0.1.
+pub(crate) fn release_from_proto(proto: Option<wire::Release>) -> Release {
+    proto.map_or_else(Release::default, |proto| Release { version: proto.version, level: proto.level })
 }
 
-/// A router that listens on every address of its machine, or on loopback, is at the one that it calls from.
-fn reached_at(address: &str, peer: Option<IpAddr>) -> String {
+/// Replaces a wildcard or loopback listen IP with the IP that the router connects from.
+fn effective_address(address: &str, peer: Option<IpAddr>) -> String {
     match (address.parse::<SocketAddr>(), peer) {
-        (Ok(listens), Some(peer)) if listens.ip().is_unspecified() || listens.ip().is_loopback() => {
-            SocketAddr::new(peer, listens.port()).to_string()
+        (Ok(listen_address), Some(peer))
+            if listen_address.ip().is_unspecified() || listen_address.ip().is_loopback() =>
+        {
+            SocketAddr::new(peer, listen_address.port()).to_string()
         }
         _ => address.to_owned(),
     }
@@ -155,54 +157,57 @@ mod tests {
     use super::*;
 
     fn router(address: &str, level: u32, ago_ms: u32) -> wire::Router {
-        let runs = Some(wire::Release { version: String::new(), level });
-        wire::Router { address: address.into(), runs, ago_ms, ..wire::Router::default() }
+        let release = Some(wire::Release { version: String::new(), level });
+        wire::Router { address: address.into(), runs: release, ago_ms, ..wire::Router::default() }
     }
 
-    fn levels(told: &[wire::Router]) -> Vec<(&str, u32)> {
-        told.iter().map(|told| (told.address.as_str(), told.runs.as_ref().expect("said").level)).collect()
+    fn levels(reported: &[wire::Router]) -> Vec<(&str, u32)> {
+        reported
+            .iter()
+            .map(|reported| (reported.address.as_str(), reported.runs.as_ref().expect("a release").level))
+            .collect()
     }
 
     #[test]
-    fn a_router_is_remembered_for_some_minutes_and_comes_back_with_what_it_runs_then() {
-        let routers = Arc::new(Routers::default());
+    fn router_is_kept_until_ttl_and_updated_on_reconnect() {
+        let routers = Arc::new(RouterTracker::default());
         let peer = Some("10.0.0.9:4711".parse().expect("an address"));
-        let before = routers.follows(router("0.0.0.0:7400", 0, 0), peer).expect("there is room");
-        assert_eq!(levels(&routers.told()), [("10.0.0.9:7400", 0)]);
+        let before = routers.register(router("0.0.0.0:7400", 0, 0), peer).expect("the router should register");
+        assert_eq!(levels(&routers.to_proto()), [("10.0.0.9:7400", 0)]);
         drop(before);
-        let passes = |time| routers.seen.lock().values_mut().for_each(|known| known.last -= time);
-        passes(GONE / 2);
-        assert!((150_000..160_000).contains(&routers.told()[0].ago_ms));
-        let after = routers.follows(router("0.0.0.0:7400", 1, 0), peer).expect("there is room");
-        assert_eq!(levels(&routers.told()), [("10.0.0.9:7400", 1)]);
+        let advance_time = |time| routers.entries.lock().values_mut().for_each(|entry| entry.last_seen -= time);
+        advance_time(ROUTER_TTL / 2);
+        assert!((150_000..160_000).contains(&routers.to_proto()[0].ago_ms));
+        let after = routers.register(router("0.0.0.0:7400", 1, 0), peer).expect("the router should register");
+        assert_eq!(levels(&routers.to_proto()), [("10.0.0.9:7400", 1)]);
         drop(after);
-        passes(GONE * 2);
-        assert!(routers.told().is_empty());
+        advance_time(ROUTER_TTL * 2);
+        assert!(routers.to_proto().is_empty());
     }
 
     #[test]
-    fn of_two_routers_at_one_address_the_older_one_counts_for_as_long_as_it_is_there() {
-        let routers = Arc::new(Routers::default());
-        let old = routers.follows(router("a:1", 0, 0), None).expect("there is room");
-        let _new = routers.follows(router("a:1", 1, 0), None).expect("there is room");
-        assert_eq!(levels(&routers.told()), [("a:1", 0)]);
+    fn oldest_connected_release_wins_at_shared_address() {
+        let routers = Arc::new(RouterTracker::default());
+        let old = routers.register(router("a:1", 0, 0), None).expect("the router should register");
+        let _new = routers.register(router("a:1", 1, 0), None).expect("the router should register");
+        assert_eq!(levels(&routers.to_proto()), [("a:1", 0)]);
         drop(old);
-        assert_eq!(levels(&routers.told()), [("a:1", 1)]);
+        assert_eq!(levels(&routers.to_proto()), [("a:1", 1)]);
     }
 
     #[test]
-    fn routers_on_the_loopback_of_their_own_machines_are_told_apart() {
-        let routers = Arc::new(Routers::default());
+    fn loopback_routers_are_distinguished_by_peer_ip() {
+        let routers = Arc::new(RouterTracker::default());
         let _open = ["10.0.0.8:1", "10.0.0.9:1"].map(|peer| {
             let peer = Some(peer.parse().expect("an address"));
-            routers.follows(router("127.0.0.1:7400", 1, 0), peer).expect("there is room")
+            routers.register(router("127.0.0.1:7400", 1, 0), peer).expect("the router should register")
         });
-        assert_eq!(levels(&routers.told()), [("10.0.0.8:7400", 1), ("10.0.0.9:7400", 1)]);
+        assert_eq!(levels(&routers.to_proto()), [("10.0.0.8:7400", 1), ("10.0.0.9:7400", 1)]);
     }
 
     #[test]
-    fn the_voter_that_saw_a_router_last_knows_what_it_runs() {
-        let told = [router("a:1", 0, 900), router("a:1", 1, 0), router("b:1", 1, 0), router("b:1", 0, 0)];
-        assert_eq!(levels(&merge(told)), [("a:1", 1), ("b:1", 0)], "of two that say so now, the older one counts");
+    fn merge_prefers_most_recent_report() {
+        let reported = [router("a:1", 0, 900), router("a:1", 1, 0), router("b:1", 1, 0), router("b:1", 0, 0)];
+        assert_eq!(levels(&merge(reported)), [("a:1", 1), ("b:1", 0)], "the older release should win a tie");
     }
 }

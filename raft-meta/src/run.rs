@@ -1,12 +1,12 @@
-//! The life of a voter.
+//! The lifecycle of a meta voter: opening its store, joining the Raft group, serving, and shutting down.
 
 use std::collections::BTreeSet;
 use std::net::TcpListener;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dnc_consensus::{Disk, Group, GroupId, Host, NodeId, Peers, Role, Store};
-use dnc_core::catalog::Founding;
+use dnc_consensus::{DiskMonitor, Group, GroupId, Host, NodeId, Peers, Role, Store};
+use dnc_core::catalog::BootstrapConfig;
 use dnc_data_dir::Owner;
 use dnc_meta_client::nodes;
 use dnc_tls::{Peer, Port, Role as TlsRole, Tls};
@@ -18,9 +18,9 @@ use tokio_util::sync::CancellationToken;
 use tonic::transport::Server;
 use tracing::{info, warn};
 
-use crate::bootstrap::ask::{self, Others};
 use crate::bootstrap::member::voter_of;
-use crate::bootstrap::{self, BootstrapError, Identity, Joined, Refused};
+use crate::bootstrap::peers::{self, PeerClients};
+use crate::bootstrap::{self, BootstrapError, Identity, JoinRecord, JoinRejection};
 use crate::error::Error;
 use crate::feature_level;
 use crate::issuer::{Issuer, IssuerService};
@@ -32,160 +32,160 @@ use crate::reconcile::{self, LocalVoter};
 use crate::service::Service;
 use crate::voters::{self, mismatch::ConfigMismatch};
 
-/// Whether the replica lives and whether a leader is known is looked at this often.
-const TICK: Duration = Duration::from_millis(100);
-/// Whether the group has gone on without this data folder is asked this often.
-const ASK: Duration = Duration::from_secs(5);
-/// Time for another voter to take the leadership over.
-const HAND_OVER: Duration = Duration::from_secs(1);
-/// Time for calls in progress to end when the voter stops.
-const DRAIN: Duration = Duration::from_secs(2);
-/// Time for the group to stop after that.
-const SHUTDOWN: Duration = Duration::from_secs(2);
-/// Calls in progress on one connection.
+/// How often the voter checks that its replica is running and that a leader is known.
+const STATUS_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// How often the voter polls its peers to learn whether it was removed or replaced.
+const PEER_POLL_INTERVAL: Duration = Duration::from_secs(5);
+const LEADER_TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long requests in flight may take to finish at shutdown.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long the Raft group may take to stop.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
+/// The limit of concurrent requests per connection.
 const MAX_STREAMS: u32 = 1_024;
-/// A silent connection is asked this often whether it lives, and has as long to answer.
+/// The interval and the timeout of HTTP/2 keepalive pings.
 const KEEPALIVE: Duration = Duration::from_secs(5);
 
-/// Where a voter listens. Bound by the caller, who may want to know the ports.
+/// A voter's sockets. The caller binds them, so that it can learn the ports.
 #[derive(Debug)]
 pub struct Listeners {
-    /// For nodes, routers, and the other voters' bootstrap.
+    /// For gRPC from nodes, routers, and other voters during bootstrap.
     pub service: TcpListener,
-    /// For the other voters' Raft.
+    /// For Raft traffic from other voters.
     pub raft: TcpListener,
-    /// How both are secured, and the connections that the voter opens.
+    /// The TLS configuration for both listeners and for outgoing connections.
     pub tls: Tls,
-    /// By what other processes get their certificates here; they have them from elsewhere if there is none.
+    /// The CA that issues certificates to other processes. `None` if they get them elsewhere.
     pub issuer: Option<Issuer>,
 }
 
-/// Who calls a voter: the others, nodes and routers.
-const CALLERS: &[TlsRole] = &[TlsRole::Meta, TlsRole::Node, TlsRole::Router, TlsRole::Operator];
+/// The roles that may connect to a voter.
+const CLIENT_ROLES: &[TlsRole] = &[TlsRole::Meta, TlsRole::Node, TlsRole::Router, TlsRole::Operator];
 
-/// Where the other voters' Raft listens, and how connections with them are secured.
+/// The voters' Raft addresses and the TLS configuration for connecting to them.
 struct VoterAddresses(Vec<Voter>, Tls);
 
-/// How one life of a voter ended.
+/// Why `run_session` returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum End {
-    /// It was told to stop.
+enum SessionEnd {
+    /// Shutdown was requested.
     Stopped,
-    /// Its store takes no writes any more, and will once it is opened anew.
-    Anew,
+    /// The store is read-only and must be reopened to accept writes.
+    Reopen,
 }
 
-/// What the parts of a voter's life share.
-struct Voting<'a> {
+/// The shared state of a voter, from opening its store to closing it.
+struct VoterSession<'a> {
     options: &'a Options,
     tls: &'a Tls,
-    disk: &'a Disk,
+    disk: &'a DiskMonitor,
     me: Identity,
-    others: &'a Others,
+    peers: &'a PeerClients,
     service: &'a Service,
     ready: &'a watch::Sender<bool>,
-    /// Cancelled when the voter is to stop.
+    /// Canceled to request shutdown.
     stop: &'a CancellationToken,
-    /// Cancelled by whoever notices first that the voter ends; after the leadership was handed over.
-    ending: &'a CancellationToken,
+    /// Canceled by the first task that sees the session end, after any leadership transfer.
+    shutdown: &'a CancellationToken,
 }
 
-type Serving = JoinHandle<Result<(), tonic::transport::Error>>;
+type ServerTask = JoinHandle<Result<(), tonic::transport::Error>>;
 
-/// Runs a voter until `stop`, or until it cannot go on. `ready` becomes true when a leader is known
-/// and the cluster is founded, and false again when the voter is to stop; `disk` says how its disk is. Then it hands the
-/// leadership over, if it has it. Returns at most five seconds after `stop`.
+/// Runs a voter until `stop` is canceled or a fatal error occurs. `ready` becomes true once a leader is known and the
+/// cluster is bootstrapped, and `disk` reports the disk's health. On `stop`, the voter clears `ready`, transfers
+/// leadership if it has it, and returns within 5 seconds.
 ///
-/// The data folder must be this voter's: see [`owner`].
+/// The data directory must belong to this voter: see [`crate::owner`].
 pub fn run(
     options: Options,
     listeners: Listeners,
-    disk: Disk,
+    disk: DiskMonitor,
     ready: watch::Sender<bool>,
     stop: CancellationToken,
 ) -> BoxFuture<'static, Result<(), Error>> {
-    // Boxed, so that the code of all that this does is made in this crate, once, and not in each that calls it.
-    Box::pin(run_on(options, listeners, disk, ready, stop))
+    // Boxed, so that the future is compiled once in this crate instead of in every calling crate.
+    Box::pin(run_sessions(options, listeners, disk, ready, stop))
 }
 
-async fn run_on(
+async fn run_sessions(
     options: Options,
     listeners: Listeners,
-    disk: Disk,
+    disk: DiskMonitor,
     ready: watch::Sender<bool>,
     stop: CancellationToken,
 ) -> Result<(), Error> {
     options.check()?;
-    while live(&options, listeners.try_clone()?, &disk, &ready, &stop).await? == End::Anew {}
+    while run_session(&options, listeners.try_clone()?, &disk, &ready, &stop).await? == SessionEnd::Reopen {}
     Ok(())
 }
 
-/// One life of the voter: from the opening of its store until it is told to stop, or has room again after it had none.
-async fn live(
+/// Opens the store and runs the voter until shutdown, or until a full disk has space again.
+async fn run_session(
     options: &Options,
     listeners: Listeners,
-    disk: &Disk,
+    disk: &DiskMonitor,
     ready: &watch::Sender<bool>,
     stop: &CancellationToken,
-) -> Result<End, Error> {
-    let Some(opened) = stop.run_until_cancelled(open(options, disk)).await else { return Ok(End::Stopped) };
-    let (store, me, kept) = opened?;
-    let closing = store.closing();
-    // Ends all that is started from here on, also when the caller drops this future.
-    let ending = CancellationToken::new();
-    let _end = ending.clone().drop_guard();
+) -> Result<SessionEnd, Error> {
+    let Some(opened) = stop.run_until_cancelled(open(options, disk)).await else { return Ok(SessionEnd::Stopped) };
+    let (store, me, stored) = opened?;
+    let closing = store.close_watcher();
+    // Stops all tasks started below, even if the caller drops this future.
+    let shutdown = CancellationToken::new();
+    let _shutdown_guard = shutdown.clone().drop_guard();
     let tls = &listeners.tls;
-    let others = Others::of(me, &options.voters, tls).map_err(Error::Bootstrap)?;
-    let service = Service::new(me, options, others.clone(), disk.clone(), tls.clone(), ending.clone());
-    if let Some(joined) = &kept {
-        // Before anybody can ask: who has bootstrapped never says that it has not.
-        service.bootstrapped(joined.bootstrap.clone());
+    let peers = PeerClients::new(me, &options.voters, tls).map_err(Error::Bootstrap)?;
+    let service = Service::new(me, options, peers.clone(), disk.clone(), tls.clone(), shutdown.clone());
+    if let Some(joined) = &stored {
+        // Set this before serving, because a bootstrapped voter must never report that it is fresh.
+        service.set_bootstrap(joined.bootstrap.clone());
     }
-    let serving = serve(listeners.service, tls, &service, listeners.issuer.as_ref(), ending.clone())?;
-    let voter = Voting { options, tls, disk, me, others: &others, service: &service, ready, stop, ending: &ending };
-    let lived = voter.live(store, kept, listeners.raft).await;
+    let server = serve(listeners.service, tls, &service, listeners.issuer.as_ref(), shutdown.clone())?;
+    let session =
+        VoterSession { options, tls, disk, me, peers: &peers, service: &service, ready, stop, shutdown: &shutdown };
+    let result = session.run(store, stored, listeners.raft).await;
     ready.send_replace(false);
-    ending.cancel();
-    let served = drain(serving).await;
-    let end = lived?;
-    served?;
+    shutdown.cancel();
+    let server_result = drain(server).await;
+    let end = result?;
+    server_result?;
     // The service holds the group.
     drop(service);
-    if end == End::Anew && !closing.closed(SHUTDOWN * 2).await {
+    if end == SessionEnd::Reopen && !closing.wait_closed(SHUTDOWN_TIMEOUT * 2).await {
         return Err(Error::NotClosed);
     }
     Ok(end)
 }
 
-/// Opens the data folder: who this voter is, and how it came to its cluster at an earlier start.
-async fn open(options: &Options, disk: &Disk) -> Result<(Store, Identity, Option<Joined>), Error> {
+/// Opens the store, and loads the voter's identity and any join record from an earlier start.
+async fn open(options: &Options, disk: &DiskMonitor) -> Result<(Store, Identity, Option<JoinRecord>), Error> {
     let store = disk.open_store(&options.data_dir, &options.disk).await?;
     let id = options.id;
     spawn_blocking(move || {
-        let me = bootstrap::identity(&store, id).map_err(BootstrapError::from)?;
-        let kept = bootstrap::kept(&store).map_err(BootstrapError::from)?;
-        Ok((store, me, kept))
+        let me = bootstrap::load_or_create_identity(&store, id).map_err(BootstrapError::from)?;
+        let stored = bootstrap::load_join_record(&store).map_err(BootstrapError::from)?;
+        Ok((store, me, stored))
     })
     .await?
 }
 
-/// Serves callers and peers; at first it answers no more than who this voter is.
+/// Starts the gRPC server. Until the group is running, it serves only this voter's identity.
 fn serve(
     listener: TcpListener,
     tls: &Tls,
     service: &Service,
     issuer: Option<&Issuer>,
-    ending: CancellationToken,
-) -> Result<Serving, Error> {
-    let listen = |source| Error::Listen { what: "the meta service", source };
-    listener.set_nonblocking(true).map_err(listen)?;
-    let listener = tokio::net::TcpListener::from_std(listener).map_err(listen)?;
-    let desk = issuer.map(IssuerService::new);
-    let incoming = match &desk {
-        None => tls.incoming(listener, Port::Internal(CALLERS)),
-        Some(desk) => {
-            let (incoming, strangers) = tls.incoming_and_strangers(listener, CALLERS);
-            tokio::spawn(desk.clone().serve_strangers(strangers, ending.clone()));
+    shutdown: CancellationToken,
+) -> Result<ServerTask, Error> {
+    let listen_error = |source| Error::Listen { service: "the meta service", source };
+    listener.set_nonblocking(true).map_err(listen_error)?;
+    let listener = tokio::net::TcpListener::from_std(listener).map_err(listen_error)?;
+    let issuer_service = issuer.map(IssuerService::new);
+    let incoming = match &issuer_service {
+        None => tls.incoming(listener, Port::Internal(CLIENT_ROLES)),
+        Some(issuer_service) => {
+            let (incoming, unauthenticated) = tls.incoming_with_anonymous(listener, CLIENT_ROLES);
+            tokio::spawn(issuer_service.clone().serve_joins(unauthenticated, shutdown.clone()));
             incoming
         }
     };
@@ -193,24 +193,25 @@ fn serve(
         .http2_keepalive_interval(Some(KEEPALIVE))
         .http2_keepalive_timeout(Some(KEEPALIVE))
         .max_concurrent_streams(MAX_STREAMS)
-        // After a pause many calls wait here that their callers have given up since: no reason to close the connection.
+        // After a process pause, many queued requests have been canceled by their clients. That should not close the
+        // connection.
         .http2_max_pending_accept_reset_streams(Some(MAX_STREAMS as usize))
         .add_service(service.server())
-        .add_optional_service(desk.as_ref().map(IssuerService::server));
+        .add_optional_service(issuer_service.as_ref().map(IssuerService::server));
     Ok(tokio::spawn(async move {
-        // A voter that nobody can reach must not go on as if it were well.
-        let _end = ending.clone().drop_guard();
-        router.serve_with_incoming_shutdown(incoming, ending.cancelled()).await
+        // Stop the voter if the server exits, so that it does not look healthy while unreachable.
+        let _shutdown_guard = shutdown.clone().drop_guard();
+        router.serve_with_incoming_shutdown(incoming, shutdown.cancelled()).await
     }))
 }
 
-/// Lets calls in progress end, for a while.
-async fn drain(mut serving: Serving) -> Result<(), Error> {
-    match timeout(DRAIN, &mut serving).await {
-        Ok(served) => served?.map_err(Error::Serve),
+/// Waits up to `DRAIN_TIMEOUT` for requests in flight, then aborts them.
+async fn drain(mut server: ServerTask) -> Result<(), Error> {
+    match timeout(DRAIN_TIMEOUT, &mut server).await {
+        Ok(server_result) => server_result?.map_err(Error::Serve),
         Err(_) => {
             warn!("meta service requests did not finish in time; aborting them");
-            serving.abort();
+            server.abort();
             Ok(())
         }
     }
@@ -219,104 +220,108 @@ async fn drain(mut serving: Serving) -> Result<(), Error> {
 // === impl Listeners ===
 
 impl Listeners {
-    /// The same sockets once more: each life of a voter listens on them.
+    /// Duplicates the sockets, so that each session can listen on them.
     fn try_clone(&self) -> Result<Listeners, Error> {
-        let listen = |source| Error::Listen { what: "the meta voter", source };
+        let listen_error = |source| Error::Listen { service: "the meta voter", source };
         Ok(Listeners {
-            service: self.service.try_clone().map_err(listen)?,
-            raft: self.raft.try_clone().map_err(listen)?,
+            service: self.service.try_clone().map_err(listen_error)?,
+            raft: self.raft.try_clone().map_err(listen_error)?,
             tls: self.tls.clone(),
             issuer: self.issuer.clone(),
         })
     }
 }
 
-// === impl Voting ===
+// === impl VoterSession ===
 
-impl Voting<'_> {
-    /// Joins the meta group, takes part in it until the end, and leaves it in order.
-    async fn live(&self, store: Store, kept: Option<Joined>, raft: TcpListener) -> Result<End, Error> {
-        let joining = self.stop.run_until_cancelled(self.join(&store, kept));
-        let Some(Some(joined)) = self.ending.run_until_cancelled(joining).await else {
-            return Ok(End::Stopped);
+impl VoterSession<'_> {
+    /// Joins the meta group, participates until the session ends, and shuts Raft down cleanly.
+    async fn run(&self, store: Store, stored: Option<JoinRecord>, raft: TcpListener) -> Result<SessionEnd, Error> {
+        let joining = self.stop.run_until_cancelled(self.join(&store, stored));
+        let Some(Some(joined)) = self.shutdown.run_until_cancelled(joining).await else {
+            return Ok(SessionEnd::Stopped);
         };
         let joined = joined?;
         let host = Host::new(
             store,
             joined.bootstrap.cluster_id(),
-            joined.bootstrap.member(self.me),
+            joined.bootstrap.member_id(self.me),
             Arc::new(VoterAddresses(self.options.voters.clone(), self.tls.clone())),
             self.options.raft.clone(),
         )?;
-        let part = async {
-            let broken = self.take_part(&host, raft, &joined).await;
-            if host.store().disk().lacks_room() {
-                // What it knows can still be asked of it. It begins anew once there is room.
+        let participation = async {
+            let failure = self.participate(&host, raft, &joined).await;
+            if host.store().disk_state().is_disk_full() {
+                // The disk is full. Keep serving reads until there is space to reopen the store.
                 std::future::pending().await
             }
-            broken
+            failure
         };
-        let lived = tokio::select! {
-            lived = self.ending.run_until_cancelled(part) => lived.unwrap_or(Ok(())).map(|()| End::Stopped),
-            () = self.leave(&host) => Ok(End::Stopped),
-            () = self.watch_disk(&host) => Ok(End::Anew),
+        let result = tokio::select! {
+            result = self.shutdown.run_until_cancelled(participation) => result.unwrap_or(Ok(())).map(|()| SessionEnd::Stopped),
+            () = self.step_down_on_stop(&host) => Ok(SessionEnd::Stopped),
+            () = self.watch_disk(&host) => Ok(SessionEnd::Reopen),
         };
         // The service drains while the group stops.
-        self.ending.cancel();
-        host.shutdown(SHUTDOWN).await;
-        lived
+        self.shutdown.cancel();
+        host.shutdown(SHUTDOWN_TIMEOUT).await;
+        result
     }
 
-    /// Returns when there is room again for a store that takes no writes since there was none.
+    /// Returns when a full disk that made the store read-only has space again.
     async fn watch_disk(&self, host: &Host) {
         let voter = self.options.id;
-        let tell = |ill: bool| {
-            metrics::gauge!("dnc_meta_disk_ill", "voter" => voter.to_string()).set(f64::from(u8::from(ill)));
+        let set_gauge = |is_unhealthy: bool| {
+            metrics::gauge!("dnc_meta_disk_ill", "voter" => voter.to_string()).set(f64::from(u8::from(is_unhealthy)));
         };
-        self.disk.watch(host, &format!("voter {voter}"), &self.options.disk, tell).await;
+        self.disk.watch(host, &format!("voter {voter}"), &self.options.disk, set_gauge).await;
         info!(voter, "disk space is available again; reopening the store");
     }
 
-    /// Waits until the voter is to stop, says that it is not ready any more, and hands the leadership over.
-    async fn leave(&self, host: &Host) {
+    /// Waits for a shutdown request, then reports not ready and transfers leadership.
+    async fn step_down_on_stop(&self, host: &Host) {
         self.stop.cancelled().await;
         self.ready.send_replace(false);
         if let Some(group) = host.group(GroupId::META).filter(Group::is_leader) {
-            let taken_over = group.hand_over(HAND_OVER).await;
-            info!(voter = self.options.id, taken_over, "attempted to transfer leadership of the meta group");
+            let transferred = group.hand_over(LEADER_TRANSFER_TIMEOUT).await;
+            info!(
+                voter = self.options.id,
+                taken_over = transferred,
+                "attempted to transfer leadership of the meta group"
+            );
         }
     }
 
-    /// Finds out which cluster this voter belongs to; on disk when it returns.
-    async fn join(&self, store: &Store, kept: Option<Joined>) -> Result<Joined, BootstrapError> {
-        let joined = self.recall_or_settle(store, kept).await?;
-        let (folder, voter, cluster) =
+    /// Determines this voter's cluster, and writes it to disk before returning.
+    async fn join(&self, store: &Store, stored: Option<JoinRecord>) -> Result<JoinRecord, BootstrapError> {
+        let joined = self.load_or_join(store, stored).await?;
+        let (dir, voter, cluster) =
             (self.options.data_dir.clone(), Owner::Voter(self.options.id), joined.bootstrap.cluster_id());
-        spawn_blocking(move || dnc_data_dir::write(&folder, voter, cluster)).await.ok();
+        spawn_blocking(move || dnc_data_dir::write(&dir, voter, cluster)).await.ok();
         Ok(joined)
     }
 
-    async fn recall_or_settle(&self, store: &Store, kept: Option<Joined>) -> Result<Joined, BootstrapError> {
-        if let Some(joined) = kept {
+    async fn load_or_join(&self, store: &Store, stored: Option<JoinRecord>) -> Result<JoinRecord, BootstrapError> {
+        if let Some(joined) = stored {
             return Ok(joined);
         }
-        let joined = ask::settle(self.me, &self.options.voters, self.others, self.ready).await?;
-        self.others.check_level().await?;
-        bootstrap::keep(store, &joined)?;
-        self.service.bootstrapped(joined.bootstrap.clone());
+        let joined = peers::bootstrap_or_join(self.me, &self.options.voters, self.peers, self.ready).await?;
+        self.peers.check_level().await?;
+        bootstrap::save_join_record(store, &joined)?;
+        self.service.set_bootstrap(joined.bootstrap.clone());
         Ok(joined)
     }
 
-    /// Returns only if something breaks.
-    async fn take_part(&self, host: &Host, raft: TcpListener, joined: &Joined) -> Result<(), Error> {
+    /// Runs the Raft group and the leader's loops. Returns only on failure.
+    async fn participate(&self, host: &Host, raft: TcpListener, joined: &JoinRecord) -> Result<(), Error> {
         let bootstrap = &joined.bootstrap;
         let published = Arc::new(PublishedCatalog::new(self.options.id));
         let machine = Arc::new(CatalogMachine::new(Arc::clone(&published)));
         let started = host.start_group(GroupId::META, machine).await;
         let group = started.map_err(|error| published.too_old().map_or_else(|| error.into(), Error::TooOld))?;
-        let (cluster, member) = (bootstrap.cluster_id(), bootstrap.member(self.me));
+        let (cluster, member) = (bootstrap.cluster_id(), bootstrap.member_id(self.me));
         info!(voter = self.options.id, %cluster, member, "joined the meta group");
-        let founding = Founding {
+        let config = BootstrapConfig {
             cluster: bootstrap.cluster,
             log_key: rand::random(),
             shards: self.options.shards,
@@ -324,68 +329,69 @@ impl Voting<'_> {
             initial_nodes: self.options.initial_nodes,
         };
         let work = async {
-            // Every founder does, with the same list, so it does not matter who is first. Who came later is sent the members.
+            // Every initial voter initializes the group with the same list, so the order does not matter. Later members
+            // receive the membership through replication.
             if member == self.options.id {
-                group.initialize(bootstrap.ids()).await.map_err(Error::Initialize)?;
+                group.initialize(bootstrap.voter_ids()).await.map_err(Error::Initialize)?;
             }
             self.service.open(group.clone(), Arc::clone(&published));
-            let seat = LocalVoter { group: &group, published: &published };
-            let (dial, care) = (nodes::tcp(self.tls), self.options.care());
-            let founds = reconcile::run(&group, &published, &founding);
-            let raises = feature_level::run(&group, &published, self.service, self.options.is_one_process);
-            tokio::join!(founds, rebalancer::run(&seat, &dial, care), voters::run(&group), raises);
+            let local_voter = LocalVoter { group: &group, published: &published };
+            let (dial, policy) = (nodes::tcp(self.tls), self.options.repair_policy());
+            let reconciler = reconcile::run(&group, &published, &config);
+            let level_raiser = feature_level::run(&group, &published, self.service, self.options.is_one_process);
+            tokio::join!(reconciler, rebalancer::run(&local_voter, &dial, policy), voters::run(&group), level_raiser);
             Ok(())
         };
         tokio::select! {
-            served = host.serve(raft) => Ok(served?),
-            worked = work => worked,
-            stopped = self.watch_over(&group, &published, joined) => Err(stopped),
+            server_result = host.serve(raft) => Ok(server_result?),
+            result = work => result,
+            stopped = self.monitor(&group, &published, joined) => Err(stopped),
         }
     }
 
-    /// Says when the voter is ready; returns when its replica has given up, or does not belong to the group any more: nobody
-    /// tells it, so it asks.
-    async fn watch_over(&self, group: &Group, published: &PublishedCatalog, joined: &Joined) -> Error {
+    /// Sets `ready`, and returns when the replica has failed or is no longer a member. A removed voter is not notified,
+    /// so it polls its peers.
+    async fn monitor(&self, group: &Group, published: &PublishedCatalog, joined: &JoinRecord) -> Error {
         let configured: BTreeSet<u64> = self.options.voters.iter().map(|voter| voter.id).collect();
-        let mut misfit = ConfigMismatch::default();
-        let mut asked: Option<Instant> = None;
+        let mut last_mismatch = ConfigMismatch::default();
+        let mut last_poll: Option<Instant> = None;
         loop {
-            if asked.is_none_or(|at| at.elapsed() >= ASK) {
-                let answers = self.others.ask().await;
+            if last_poll.is_none_or(|at| at.elapsed() >= PEER_POLL_INTERVAL) {
+                let states = self.peers.poll().await;
                 let voter = self.options.id;
-                if let Some(refused) = bootstrap::gone(self.me, joined, &answers) {
-                    return Error::Bootstrap(refused.into());
+                if let Some(rejection) = bootstrap::detect_eviction(self.me, joined, &states) {
+                    return Error::Bootstrap(rejection.into());
                 }
                 if let Some((_, members)) = self.service.members() {
-                    let found = ConfigMismatch::of(&configured, &members);
-                    if found != misfit {
-                        found.log(voter);
-                        misfit = found;
+                    let mismatch = ConfigMismatch::new(&configured, &members);
+                    if mismatch != last_mismatch {
+                        mismatch.log(voter);
+                        last_mismatch = mismatch;
                     }
                 }
-                if let Some(theirs) = bootstrap::others_cluster(joined, &answers) {
+                if let Some(theirs) = bootstrap::foreign_majority_cluster(joined, &states) {
                     let cluster = joined.bootstrap.cluster_id();
-                    return Error::Bootstrap(Refused::OtherCluster { voter, cluster, theirs }.into());
+                    return Error::Bootstrap(JoinRejection::OtherCluster { voter, cluster, theirs }.into());
                 }
-                asked = Some(Instant::now());
+                last_poll = Some(Instant::now());
             }
             let status = group.status();
             if let Some(too_old) = published.too_old() {
                 return too_old.into();
             }
             if status.role == Role::Stopped {
-                let why = status.failure.unwrap_or_else(|| "it was shut down".to_owned());
-                return Error::ReplicaStopped(why);
+                let reason = status.failure.unwrap_or_else(|| "it was shut down".to_owned());
+                return Error::ReplicaStopped(reason);
             }
             if !self.stop.is_cancelled()
                 && !*self.ready.borrow()
                 && status.leader.is_some()
-                && published.catalog().founding.is_some()
+                && published.catalog().bootstrap.is_some()
             {
                 info!(voter = self.options.id, leader = status.leader.map(voter_of), "meta voter is ready");
                 self.ready.send_replace(true);
             }
-            sleep(TICK).await;
+            sleep(STATUS_POLL_INTERVAL).await;
         }
     }
 }
@@ -401,8 +407,9 @@ impl Peers for VoterAddresses {
         (self.1.clone(), TlsRole::Meta)
     }
 
-    /// One that is not in this voter's list may be a member all the same, and lists decide nothing.
-    fn is(&self, node: NodeId, peer: &Peer) -> bool {
-        self.address(node).is_none_or(|address| peer.is_at(&address))
+    /// Accepts a peer that is not in this voter's list. It may still be a member, since the list does not determine
+    /// membership.
+    fn matches_certificate(&self, node: NodeId, peer: &Peer) -> bool {
+        self.address(node).is_none_or(|address| peer.matches_host(&address))
     }
 }

@@ -1,4 +1,5 @@
-//! What the network sees of a voter: its identity always, the catalog once it has a group, and how the voters stand.
+//! A meta voter's gRPC service. It always serves the voter's identity. Once the Raft group is running, it also serves
+//! proposals, catalog watches and voter status.
 
 mod permission;
 mod voters;
@@ -9,12 +10,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use dnc_consensus::{Disk, Group, WriteError};
-use dnc_core::catalog::{Change, Decision, Refusal};
+use dnc_consensus::{DiskMonitor, Group, WriteError};
+use dnc_core::catalog::{CatalogRejection, Change, Decision};
 use dnc_core::codec;
 use dnc_core::ids::{NodeId, RequestId};
 use dnc_core::release::Release;
-use dnc_meta_client::{VoterChange, cluster_text, release_message};
+use dnc_meta_client::{VoterChange, cluster_text, release_to_proto};
 use dnc_proto::internal::meta_service_server::{MetaService, MetaServiceServer};
 use dnc_proto::internal::propose_response::Outcome;
 use dnc_proto::internal::{
@@ -28,22 +29,21 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
 
-use crate::bootstrap::ask::{Others, to_text};
 use crate::bootstrap::member::voter_of;
+use crate::bootstrap::peers::{PeerClients, to_hex};
 use crate::bootstrap::{Bootstrap, Identity};
 use crate::options::{Options, Voter};
 use crate::published_catalog::PublishedCatalog;
 use crate::rebalancer;
-use crate::routers::{Following, Routers};
+use crate::routers::{RouterGuard, RouterTracker};
 
-/// Proposals in flight here.
+/// The limit of concurrent proposals on this voter.
 const MAX_PROPOSALS: usize = 256;
-/// Watchers here: every node and router of a large cluster.
+/// Enough for every node and router of a large cluster.
 const MAX_WATCHERS: usize = 4_096;
-/// Largest encoded change, in bytes.
 const MAX_CHANGE_BYTES: usize = 1 << 20;
-/// Longest wait for a commit, whatever the caller asks for.
-const MAX_WAIT: Duration = Duration::from_secs(30);
+/// Caps the commit timeout that a client requests.
+const MAX_COMMIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The service of one voter. Clones share it.
 #[derive(Clone)]
@@ -57,27 +57,27 @@ struct Inner {
     /// See [`Options::is_open`].
     is_open: bool,
     zone: String,
-    others: Others,
-    /// Known when the voters have agreed.
+    peers: PeerClients,
+    /// Set once the voter has bootstrapped or joined a cluster.
     bootstrap: OnceLock<Bootstrap>,
-    /// Known when the group runs.
+    /// Set once the Raft group is running.
     group: OnceLock<(Group, Arc<PublishedCatalog>)>,
-    /// How the disk is.
-    disk: Disk,
-    /// How nodes are asked.
+    /// The disk's health.
+    disk: DiskMonitor,
+    /// For connections to nodes.
     tls: Tls,
     proposals: Semaphore,
     watchers: AtomicUsize,
-    /// Those of them that are routers.
-    routers: Arc<Routers>,
-    /// Ends the watches: they would never end by themselves.
+    /// The watchers that are routers.
+    routers: Arc<RouterTracker>,
+    /// Closes the watch streams, which would otherwise never end.
     stop: CancellationToken,
 }
 
-/// Counts a watcher for as long as its stream lives.
-struct Watcher {
+/// Counts a watcher until its stream is dropped.
+struct WatcherGuard {
     inner: Arc<Inner>,
-    _router: Option<Following>,
+    _router: Option<RouterGuard>,
 }
 
 // === impl Service ===
@@ -86,8 +86,8 @@ impl Service {
     pub(crate) fn new(
         me: Identity,
         options: &Options,
-        others: Others,
-        disk: Disk,
+        peers: PeerClients,
+        disk: DiskMonitor,
         tls: Tls,
         stop: CancellationToken,
     ) -> Self {
@@ -97,7 +97,7 @@ impl Service {
                 voters: options.voters.clone(),
                 is_open: options.is_open,
                 zone: options.zone.clone(),
-                others,
+                peers,
                 bootstrap: OnceLock::new(),
                 group: OnceLock::new(),
                 disk,
@@ -110,17 +110,17 @@ impl Service {
         }
     }
 
-    /// As tonic serves it.
+    /// Wraps the service for tonic.
     pub(crate) fn server(&self) -> MetaServiceServer<Self> {
         MetaServiceServer::new(self.clone())
     }
 
-    /// Tells peers of the cluster from here on. It must be on disk.
-    pub(crate) fn bootstrapped(&self, bootstrap: Bootstrap) {
+    /// Starts reporting the cluster to peers. `bootstrap` must already be on disk.
+    pub(crate) fn set_bootstrap(&self, bootstrap: Bootstrap) {
         self.inner.bootstrap.set(bootstrap).expect("a voter bootstraps once");
     }
 
-    /// Takes proposals and watchers from here on.
+    /// Starts accepting proposals and watches.
     pub(crate) fn open(&self, group: Group, published: Arc<PublishedCatalog>) {
         let opened = self.inner.group.set((group, published)).is_ok();
         assert!(opened, "a voter opens its service once");
@@ -130,12 +130,12 @@ impl Service {
         self.inner.group.get().ok_or_else(|| Status::unavailable("this voter has not joined the meta group yet"))
     }
 
-    /// What is wrong with the disk; empty while it is well.
-    fn ailment(&self) -> String {
-        self.inner.disk.ailment().unwrap_or_default()
+    /// The disk's problem, or an empty string if it is healthy.
+    fn disk_error(&self) -> String {
+        self.inner.disk.problem().unwrap_or_default()
     }
 
-    /// Refuses callers that belong to another cluster. One that does not know its cluster yet names none.
+    /// Rejects clients from another cluster. `theirs` is empty if the client does not know its cluster yet.
     fn check_cluster(&self, theirs: &str) -> Result<(), Status> {
         let Some(bootstrap) = self.inner.bootstrap.get() else {
             return Ok(());
@@ -144,38 +144,40 @@ impl Service {
         if theirs.is_empty() || theirs == ours {
             return Ok(());
         }
-        // What the caller says is repeated only in a bounded length.
+        // Truncate client input before echoing it.
         let theirs: String = theirs.chars().take(32).collect();
         Err(Status::failed_precondition(format!(
             "this voter belongs to cluster {ours}, but the client belongs to cluster {theirs}"
         )))
     }
 
-    /// Refuses callers that belong to another cluster, or speak no version of the protocol that this voter does.
+    /// Rejects clients from another cluster or without a common protocol version.
     fn check_metadata<T>(&self, request: &Request<T>) -> Result<(), Status> {
         let theirs = match request.metadata().get(PROTOCOL_KEY).map(|versions| versions.to_str().unwrap_or("")) {
-            None => ProtocolVersions::UNSAID,
+            None => ProtocolVersions::IMPLICIT,
             Some(text) => text
                 .parse::<ProtocolVersions>()
-                .map_err(|why| Status::invalid_argument(format!("{PROTOCOL_KEY}: {why}")))?,
+                .map_err(|error| Status::invalid_argument(format!("{PROTOCOL_KEY}: {error}")))?,
         };
-        ProtocolVersions::OURS.common(theirs).map_err(|why| Status::failed_precondition(why.to_string()))?;
+        ProtocolVersions::OURS.common(theirs).map_err(|error| Status::failed_precondition(error.to_string()))?;
         match request.metadata().get(CLUSTER_KEY) {
             None => Ok(()),
             Some(value) => self.check_cluster(value.to_str().unwrap_or("(unreadable)")),
         }
     }
 
-    /// Where callers reach a voter; empty if there is none of this number.
+    /// A voter's service address, or an empty string if the ID is not configured.
     fn address_of(&self, voter: u64) -> String {
-        let known = self.inner.voters.iter().find(|known| known.id == voter);
-        known.map_or(String::new(), |known| known.service.clone())
+        let entry = self.inner.voters.iter().find(|entry| entry.id == voter);
+        entry.map_or(String::new(), |entry| entry.service.clone())
     }
 
-    /// What keeps shards from being recovered without these nodes, if anything does: whoever proposes it may be cut off
-    /// from nodes that the others reach. Only a voter that has just led a majority looks, so that its word is not an old
-    /// one, nor the change left in the log of one that can decide nothing.
-    async fn hinders(
+    /// Verifies that the `lost` nodes are unreachable, since the proposer of a recovery may only be partitioned from
+    /// them. Returns `None` to proceed, or else the outcome for the client.
+    ///
+    /// It first commits a no-op to confirm leadership, so that the check is not stale and the recovery is not left in
+    /// the log of a voter without a quorum.
+    async fn check_recovery(
         &self,
         group: &Group,
         published: &PublishedCatalog,
@@ -186,34 +188,37 @@ impl Service {
         if let Err(error) = group.write(codec::encode(&Change::Read), limit).await {
             return self.outcome(Err(error)).map(Some);
         }
-        let Some(node) = rebalancer::answering(&published.catalog(), recovery, lost, &self.inner.tls).await else {
+        let Some(node) =
+            rebalancer::find_reachable_lost_node(&published.catalog(), recovery, lost, &self.inner.tls).await
+        else {
             return Ok(None);
         };
-        let why = Refusal::BadRecovery(format!("node {node} is reachable from the meta group, so it is not lost"));
-        self.outcome(Ok(codec::encode(&Decision::Refused(why)))).map(Some)
+        let reason =
+            CatalogRejection::BadRecovery(format!("node {node} is reachable from the meta group, so it is not lost"));
+        self.outcome(Ok(codec::encode(&Decision::Refused(reason)))).map(Some)
     }
 
-    fn outcome(&self, written: Result<Vec<u8>, WriteError>) -> Result<Outcome, Status> {
-        let (word, outcome) = match written {
+    fn outcome(&self, result: Result<Vec<u8>, WriteError>) -> Result<Outcome, Status> {
+        let (label, outcome) = match result {
             Ok(reply) => {
-                let refused = matches!(codec::decode(&reply), Ok(Decision::Refused(_)));
-                let word = if refused { "refused" } else { "done" };
-                (word, Ok(Outcome::Decision(reply)))
+                let is_rejected = matches!(codec::decode(&reply), Ok(Decision::Refused(_)));
+                let label = if is_rejected { "refused" } else { "done" };
+                (label, Ok(Outcome::Decision(reply)))
             }
             Err(WriteError::NotLeader { leader }) => {
                 let leader = leader.map_or(String::new(), |leader| self.address_of(voter_of(leader)));
                 ("not_leader", Ok(Outcome::NotLeader(leader)))
             }
-            Err(WriteError::Unknown(why)) => ("unknown", Ok(Outcome::Unknown(why))),
+            Err(WriteError::Unknown(reason)) => ("unknown", Ok(Outcome::Unknown(reason))),
             Err(error @ WriteError::TooLarge { .. }) => ("invalid", Err(Status::invalid_argument(error.to_string()))),
-            Err(error @ WriteError::Held(_)) => ("held", Err(Status::resource_exhausted(error.to_string()))),
+            Err(error @ WriteError::ReadOnly(_)) => ("held", Err(Status::resource_exhausted(error.to_string()))),
             Err(error @ WriteError::Stopped) => ("stopped", Err(Status::unavailable(error.to_string()))),
         };
-        self.count(word);
+        self.count_proposal(label);
         outcome
     }
 
-    fn count(&self, outcome: &'static str) {
+    fn count_proposal(&self, outcome: &'static str) {
         let voter = self.inner.me.voter.to_string();
         metrics::counter!("dnc_meta_proposals_total", "voter" => voter, "outcome" => outcome).increment(1);
     }
@@ -226,23 +231,24 @@ impl MetaService for Service {
     async fn propose(&self, request: Request<ProposeRequest>) -> Result<Response<ProposeResponse>, Status> {
         let (group, published) = self.group()?;
         self.check_metadata(&request)?;
-        let (_, call, request) = request.into_parts();
-        let change = read_change(&request.change).inspect_err(|_| self.count("invalid"))?;
-        if let Some(peer) = dnc_tls::peer(&call) {
-            permission::check(&change, &published.catalog(), peer).inspect_err(|_| self.count("not_permitted"))?;
+        let (_, extensions, request) = request.into_parts();
+        let change = decode_change(&request.change).inspect_err(|_| self.count_proposal("invalid"))?;
+        if let Some(peer) = dnc_tls::peer(&extensions) {
+            permission::check(&change, &published.catalog(), peer)
+                .inspect_err(|_| self.count_proposal("not_permitted"))?;
         }
         let _permit = self.inner.proposals.try_acquire().map_err(|_| {
-            self.count("overloaded");
+            self.count_proposal("overloaded");
             Status::resource_exhausted("too many concurrent proposals; retry later")
         })?;
-        let limit = Duration::from_millis(request.limit_ms.into()).min(MAX_WAIT);
+        let limit = Duration::from_millis(request.limit_ms.into()).min(MAX_COMMIT_TIMEOUT);
         if let Change::Recover { id, lost, .. } = &change
-            && let Some(outcome) = self.hinders(group, published, *id, lost, limit).await?
+            && let Some(outcome) = self.check_recovery(group, published, *id, lost, limit).await?
         {
             return Ok(Response::new(ProposeResponse { outcome: Some(outcome) }));
         }
-        let written = group.write(request.change, limit).await;
-        let outcome = self.outcome(written.map(|(_, reply)| reply))?;
+        let result = group.write(request.change, limit).await;
+        let outcome = self.outcome(result.map(|(_, reply)| reply))?;
         Ok(Response::new(ProposeResponse { outcome: Some(outcome) }))
     }
 
@@ -252,8 +258,8 @@ impl MetaService for Service {
         let peer = request.extensions().get::<ConnectionInfo>().and_then(|info| info.address);
         let request = request.into_inner();
         self.check_cluster(&request.cluster)?;
-        let router = request.router.and_then(|router| self.inner.routers.follows(router, peer));
-        let watcher = Watcher::enter(&self.inner, router)?;
+        let router = request.router.and_then(|router| self.inner.routers.register(router, peer));
+        let watcher = WatcherGuard::acquire(&self.inner, router)?;
         let updates = published.updates(request.revision);
         let events = stream::unfold((updates, watcher), |(mut updates, watcher)| async move {
             let event = updates.next().await;
@@ -271,7 +277,7 @@ impl MetaService for Service {
                 let voters = bootstrap
                     .voters
                     .iter()
-                    .map(|(id, incarnation)| WireVoter { id: *id, incarnation: to_text(*incarnation) });
+                    .map(|(id, incarnation)| WireVoter { id: *id, incarnation: to_hex(*incarnation) });
                 (cluster_text(bootstrap.cluster), voters.collect())
             }
         };
@@ -279,19 +285,19 @@ impl MetaService for Service {
         let members = members.unwrap_or_default();
         Ok(Response::new(HelloResponse {
             voter: me.voter,
-            incarnation: to_text(me.incarnation),
+            incarnation: to_hex(me.incarnation),
             cluster,
             voters,
             members_at,
             members,
-            ailment: self.ailment(),
-            runs: Some(release_message(&Release::ours())),
+            ailment: self.disk_error(),
+            runs: Some(release_to_proto(&Release::current())),
             level: self.inner.group.get().map_or(0, |(_, published)| published.catalog().level),
-            routers: self.inner.routers.told(),
+            routers: self.inner.routers.to_proto(),
             configured: self.configured().collect(),
             now_ms: now_ms(),
             addresses: self.inner.voters.iter().map(|voter| voter.service.clone()).collect(),
-            certificate_ends_ms: self.inner.tls.ends_ms(),
+            certificate_ends_ms: self.inner.tls.expires_at_ms(),
             is_open: self.inner.is_open,
             zone: self.inner.zone.clone(),
         }))
@@ -299,59 +305,60 @@ impl MetaService for Service {
 
     async fn voters(&self, request: Request<VotersRequest>) -> Result<Response<VotersResponse>, Status> {
         self.check_metadata(&request)?;
-        Ok(Response::new(self.seen().await?))
+        Ok(Response::new(self.voter_statuses().await?))
     }
 
     async fn replace_voter(&self, request: Request<ReplaceVoterRequest>) -> Result<Response<ProposeResponse>, Status> {
         self.check_metadata(&request)?;
-        dnc_tls::only(&permission::DECIDE, dnc_tls::peer(request.extensions()))?;
+        dnc_tls::require_role(&permission::PROPOSE_ROLES, dnc_tls::peer(request.extensions()))?;
         let ReplaceVoterRequest { voter, limit_ms } = request.into_inner();
         self.change_voter(voter, VoterChange::Replace, limit_ms).await
     }
 
     async fn add_voter(&self, request: Request<AddVoterRequest>) -> Result<Response<ProposeResponse>, Status> {
         self.check_metadata(&request)?;
-        dnc_tls::only(&permission::DECIDE, dnc_tls::peer(request.extensions()))?;
+        dnc_tls::require_role(&permission::PROPOSE_ROLES, dnc_tls::peer(request.extensions()))?;
         let AddVoterRequest { voter, limit_ms } = request.into_inner();
         self.change_voter(voter, VoterChange::Add, limit_ms).await
     }
 
     async fn remove_voter(&self, request: Request<RemoveVoterRequest>) -> Result<Response<ProposeResponse>, Status> {
         self.check_metadata(&request)?;
-        dnc_tls::only(&permission::DECIDE, dnc_tls::peer(request.extensions()))?;
+        dnc_tls::require_role(&permission::PROPOSE_ROLES, dnc_tls::peer(request.extensions()))?;
         let RemoveVoterRequest { voter, limit_ms } = request.into_inner();
         self.change_voter(voter, VoterChange::Remove, limit_ms).await
     }
 }
 
-/// This voter's clock, milliseconds since 1970; 0 if it says that it is before that.
+/// This voter's Unix time in milliseconds, or 0 if its clock is before 1970.
 fn now_ms() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| u64::try_from(since.as_millis()).unwrap_or(0))
 }
 
-/// What a proposal would do. What is no change must not reach the log: it would stop every replica that applies it.
-fn read_change(encoded: &[u8]) -> Result<Change, Status> {
+/// Decodes and validates a proposal. An undecodable one must not reach the log, where it would stop every replica that
+/// applies it.
+fn decode_change(encoded: &[u8]) -> Result<Change, Status> {
     if encoded.len() > MAX_CHANGE_BYTES {
         return Err(Status::invalid_argument(format!(
             "the change has {} bytes, but the limit is {MAX_CHANGE_BYTES}",
             encoded.len()
         )));
     }
-    match codec::decode(encoded).map(|change: Change| change.bare().1) {
+    match codec::decode(encoded).map(|change: Change| change.into_parts().1) {
         Err(error) => Err(Status::invalid_argument(format!("failed to decode the change: {error}"))),
-        // Its cluster id must be the one that the voters agreed on.
-        Ok(Change::Found(_)) => Err(Status::invalid_argument("only the meta group itself can bootstrap a cluster")),
+        // Only the voters may propose this, because it must contain the cluster ID that they agreed on.
+        Ok(Change::Bootstrap(_)) => Err(Status::invalid_argument("only the meta group itself can bootstrap a cluster")),
         Ok(change) => Ok(change),
     }
 }
 
-// === impl Watcher ===
+// === impl WatcherGuard ===
 
-impl Watcher {
-    fn enter(inner: &Arc<Inner>, router: Option<Following>) -> Result<Self, Status> {
+impl WatcherGuard {
+    fn acquire(inner: &Arc<Inner>, router: Option<RouterGuard>) -> Result<Self, Status> {
         let watcher = Self { inner: Arc::clone(inner), _router: router };
         let before = inner.watchers.fetch_add(1, Ordering::Relaxed);
-        inner.show_watchers();
+        inner.update_watcher_gauge();
         if before >= MAX_WATCHERS {
             return Err(Status::resource_exhausted("too many watchers; try another voter"));
         }
@@ -359,17 +366,17 @@ impl Watcher {
     }
 }
 
-impl Drop for Watcher {
+impl Drop for WatcherGuard {
     fn drop(&mut self) {
         self.inner.watchers.fetch_sub(1, Ordering::Relaxed);
-        self.inner.show_watchers();
+        self.inner.update_watcher_gauge();
     }
 }
 
 // === impl Inner ===
 
 impl Inner {
-    fn show_watchers(&self) {
+    fn update_watcher_gauge(&self) {
         let watchers = self.watchers.load(Ordering::Relaxed);
         metrics::gauge!("dnc_meta_watchers", "voter" => self.me.voter.to_string()).set(watchers as f64);
     }

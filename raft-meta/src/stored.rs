@@ -1,15 +1,16 @@
-//! How the catalog lies in the group's state: tenants, rules, API keys and records apart, for there are thousands of them, and a change is to
-//! write what it changed. The rest is written as a whole.
+//! The catalog's key layout in the meta group's state. Tenants, rules, API keys and records number in the thousands, so
+//! each is split out under its own key, and a change writes only those that it modifies. The rest of the catalog, its
+//! base, is written as a whole.
 //!
 //! | key | value |
 //! | --- | --- |
-//! | `catalog/`, part | the catalog without what lies apart, cut into parts |
-//! | `tenant/`, `rule/`, `key/`, number or id | one of them |
-//! | `waiting/`, revision | a change that waits for the archive of the audit log |
+//! | `catalog/`, part | one part of the encoded base |
+//! | `tenant/`, `rule/`, `key/`, ID | a tenant, rule or API key |
+//! | `waiting/`, revision | a change that is not in the audit archive yet |
 //! | `history/`, revision | a step of the view's history |
-//! | `restoring/tenant/`, `restoring/rule/`, number or id | one that a restore has brought, until all count |
+//! | `restoring/tenant/`, `restoring/rule/`, ID | a tenant or rule staged by a restore that is not active yet |
 //!
-//! Release 0.1 wrote all into `catalog/`. That is read, and put apart by the next change.
+//! Release 0.1 stored everything under `catalog/`. That layout is still read, and the next change splits it.
 
 use std::mem::take;
 use std::ops::ControlFlow;
@@ -17,12 +18,12 @@ use std::sync::Arc;
 
 use dnc_consensus::{Keyspace, MachineError, Transition};
 use dnc_core::access::{KeyId, KeyRecord};
-use dnc_core::audit::Waiting;
+use dnc_core::audit::UnarchivedChange;
 use dnc_core::catalog::history::Step;
-use dnc_core::catalog::{Catalog, Restoring};
+use dnc_core::catalog::{Catalog, PendingRestore};
 use dnc_core::codec;
 use dnc_core::ids::{RequestId, TenantId};
-use dnc_core::release::{self, NoCatalog};
+use dnc_core::release::{self, OpenCatalogError};
 use dnc_core::rule::Rule;
 use dnc_core::shared_map::{Difference, SharedMap};
 use serde::Serialize;
@@ -36,66 +37,66 @@ const WAITING: &[u8] = b"waiting/";
 const HISTORY: &[u8] = b"history/";
 const RESTORING_TENANTS: &[u8] = b"restoring/tenant/";
 const RESTORING_RULES: &[u8] = b"restoring/rule/";
-/// One pair of the state has a limit of its own.
+/// The base is stored in parts of this size, because the store limits the size of a key-value pair.
 const PART_BYTES: usize = 1 << 20;
 
-/// How the state is laid out now.
+/// The current layout of the stored catalog.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Layout {
-    /// Whether tenants, rules and keys lie apart: release 0.1 did not put them there.
-    is_apart: bool,
-    /// Bytes of all that lies apart, encoded.
+    /// Whether tenants, rules and API keys have their own keys. False for state written by release 0.1.
+    is_split: bool,
+    /// The encoded size of all split-out entries.
     bytes: usize,
-    /// Parts that the rest is cut into.
+    /// The number of parts of the base.
     parts: u32,
 }
 
-/// What a change writes.
+/// The storage writes for one catalog change.
 pub(crate) struct Writes {
-    /// Keys, with the value that each has from now on.
+    /// Keys and their new values. `None` deletes the key.
     entries: Vec<(Vec<u8>, Option<Vec<u8>>)>,
-    /// Bytes of the whole catalog, encoded.
+    /// The encoded size of the whole catalog.
     pub(crate) bytes: usize,
-    /// How the state is laid out afterwards.
+    /// The layout after these writes.
     pub(crate) layout: Layout,
 }
 
-/// A key of something that lies apart: its bytes are in the order of the ids.
-trait Key: Ord + Copy {
-    fn bytes(self) -> Vec<u8>;
+/// The ID of a split-out entry. Its bytes sort in ID order.
+trait EntryId: Ord + Copy {
+    fn key_bytes(self) -> Vec<u8>;
 }
 
 /// Why a stored catalog cannot be read.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum NotRead {
-    /// The state cannot be read, or what lies apart not.
+pub(crate) enum LoadError {
+    /// The store failed, or a split-out entry cannot be decoded.
     #[error(transparent)]
     Machine(#[from] MachineError),
-    /// It is none, or one for a later release.
+    /// The base is corrupt or requires a newer release.
     #[error(transparent)]
-    Catalog(#[from] NoCatalog),
+    Catalog(#[from] OpenCatalogError),
 }
 
-impl Key for TenantId {
-    fn bytes(self) -> Vec<u8> {
+impl EntryId for TenantId {
+    fn key_bytes(self) -> Vec<u8> {
         self.0.to_be_bytes().to_vec()
     }
 }
 
-impl Key for RequestId {
-    fn bytes(self) -> Vec<u8> {
+impl EntryId for RequestId {
+    fn key_bytes(self) -> Vec<u8> {
         self.0.to_be_bytes().to_vec()
     }
 }
 
-impl Key for KeyId {
-    fn bytes(self) -> Vec<u8> {
+impl EntryId for KeyId {
+    fn key_bytes(self) -> Vec<u8> {
         self.0.to_be_bytes().to_vec()
     }
 }
 
-impl Key for u64 {
-    fn bytes(self) -> Vec<u8> {
+impl EntryId for u64 {
+    fn key_bytes(self) -> Vec<u8> {
         self.to_be_bytes().to_vec()
     }
 }
@@ -103,8 +104,8 @@ impl Key for u64 {
 // === impl Layout ===
 
 impl Layout {
-    /// Reads the catalog, and how it lies there.
-    pub(crate) fn load(state: &Keyspace) -> Result<(Catalog, Layout), NotRead> {
+    /// Loads the catalog and its layout.
+    pub(crate) fn load(state: &Keyspace) -> Result<(Catalog, Layout), LoadError> {
         let (mut encoded, mut parts) = (Vec::new(), 0);
         let collect = |_: &[u8], part: &[u8]| {
             encoded.extend_from_slice(part);
@@ -116,58 +117,64 @@ impl Layout {
             [] => Catalog::default(),
             encoded => release::open_catalog(encoded)?,
         };
-        let is_apart = catalog.tenants.is_empty() && catalog.keys.all.is_empty();
-        let mut bytes = read(state, TENANTS, |tenant| catalog.tenants.insert(tenant))?;
-        bytes += read(state, RULES, |rule: Rule| drop(catalog.rules.insert(rule.id, Arc::new(rule))))?;
-        bytes += read(state, KEYS, |key: KeyRecord| drop(catalog.keys.all.insert(key.id, Arc::new(key))))?;
-        bytes += read(state, WAITING, |one: Waiting| drop(catalog.audit.waiting.insert(one.revision, Arc::new(one))))?;
-        bytes += read(state, HISTORY, |step: Step| drop(catalog.history.steps.insert(step.revision, Arc::new(step))))?;
+        let is_split = catalog.tenants.is_empty() && catalog.keys.all.is_empty();
+        let mut bytes = load_entries(state, TENANTS, |tenant| catalog.tenants.insert(tenant))?;
+        bytes += load_entries(state, RULES, |rule: Rule| drop(catalog.rules.insert(rule.id, Arc::new(rule))))?;
+        bytes += load_entries(state, KEYS, |key: KeyRecord| drop(catalog.keys.all.insert(key.id, Arc::new(key))))?;
+        bytes += load_entries(state, WAITING, |record: UnarchivedChange| {
+            drop(catalog.audit.waiting.insert(record.revision, Arc::new(record)))
+        })?;
+        bytes += load_entries(state, HISTORY, |step: Step| {
+            drop(catalog.history.steps.insert(step.revision, Arc::new(step)))
+        })?;
         if let Some(restoring) = &mut catalog.restoring {
-            bytes += read(state, RESTORING_TENANTS, |tenant| restoring.tenants.insert(tenant))?;
-            bytes += read(state, RESTORING_RULES, |rule: Rule| drop(restoring.rules.insert(rule.id, Arc::new(rule))))?;
+            bytes += load_entries(state, RESTORING_TENANTS, |tenant| restoring.tenants.insert(tenant))?;
+            bytes += load_entries(state, RESTORING_RULES, |rule: Rule| {
+                drop(restoring.rules.insert(rule.id, Arc::new(rule)))
+            })?;
         }
-        // What is not apart yet is counted when it is put there.
-        Ok((catalog, Layout { is_apart, bytes: if is_apart { bytes } else { 0 }, parts }))
+        // Entries that are not split out yet are counted when they are first written.
+        Ok((catalog, Layout { is_split, bytes: if is_split { bytes } else { 0 }, parts }))
     }
 
-    /// What is to be written so that a state that holds `before` holds `after`.
+    /// Computes the writes that turn the stored `before` into `after`.
     pub(crate) fn writes(self, before: &Catalog, after: &mut Catalog) -> Writes {
         let (tenants, rules, keys) = (take(&mut after.tenants), take(&mut after.rules), take(&mut after.keys.all));
-        let brought =
+        let staged =
             after.restoring.as_mut().map(|restoring| (take(&mut restoring.tenants), take(&mut restoring.rules)));
         let (waiting, steps) = (take(&mut after.audit.waiting), take(&mut after.history.steps));
-        let rest = codec::encode(after);
+        let base = codec::encode(after);
         (after.audit.waiting, after.history.steps) = (waiting, steps);
         (after.tenants, after.rules, after.keys.all) = (tenants, rules, keys);
-        if let (Some(restoring), Some(brought)) = (&mut after.restoring, brought) {
-            (restoring.tenants, restoring.rules) = brought;
+        if let (Some(restoring), Some(staged)) = (&mut after.restoring, staged) {
+            (restoring.tenants, restoring.rules) = staged;
         }
 
-        let nothing = Catalog::default();
-        let before = if self.is_apart { before } else { &nothing };
+        let empty = Catalog::default();
+        let before = if self.is_split { before } else { &empty };
         let (mut entries, mut bytes) = (Vec::new(), self.bytes);
-        compare(TENANTS, before.tenants.by_id(), after.tenants.by_id(), &mut entries, &mut bytes);
-        compare(RULES, &before.rules, &after.rules, &mut entries, &mut bytes);
-        compare(KEYS, &before.keys.all, &after.keys.all, &mut entries, &mut bytes);
-        compare(WAITING, &before.audit.waiting, &after.audit.waiting, &mut entries, &mut bytes);
-        compare(HISTORY, &before.history.steps, &after.history.steps, &mut entries, &mut bytes);
-        let none = Restoring::new(RequestId(0));
-        let [before, after] = [before, after].map(|catalog| catalog.restoring.as_deref().unwrap_or(&none));
-        compare(RESTORING_TENANTS, before.tenants.by_id(), after.tenants.by_id(), &mut entries, &mut bytes);
-        compare(RESTORING_RULES, &before.rules, &after.rules, &mut entries, &mut bytes);
+        diff_entries(TENANTS, before.tenants.by_id(), after.tenants.by_id(), &mut entries, &mut bytes);
+        diff_entries(RULES, &before.rules, &after.rules, &mut entries, &mut bytes);
+        diff_entries(KEYS, &before.keys.all, &after.keys.all, &mut entries, &mut bytes);
+        diff_entries(WAITING, &before.audit.waiting, &after.audit.waiting, &mut entries, &mut bytes);
+        diff_entries(HISTORY, &before.history.steps, &after.history.steps, &mut entries, &mut bytes);
+        let no_restore = PendingRestore::new(RequestId(0));
+        let [before, after] = [before, after].map(|catalog| catalog.restoring.as_deref().unwrap_or(&no_restore));
+        diff_entries(RESTORING_TENANTS, before.tenants.by_id(), after.tenants.by_id(), &mut entries, &mut bytes);
+        diff_entries(RESTORING_RULES, &before.rules, &after.rules, &mut entries, &mut bytes);
 
-        entries.extend(rest.chunks(PART_BYTES).zip(0..).map(|(part, at)| (part_key(at), Some(part.to_vec()))));
-        let parts = u32::try_from(rest.len().div_ceil(PART_BYTES)).expect("a catalog has few parts");
-        entries.extend((parts..self.parts).map(|at| (part_key(at), None)));
-        Writes { entries, bytes: rest.len() + bytes, layout: Layout { is_apart: true, bytes, parts } }
+        entries.extend(base.chunks(PART_BYTES).zip(0..).map(|(part, index)| (part_key(index), Some(part.to_vec()))));
+        let parts = u32::try_from(base.len().div_ceil(PART_BYTES)).expect("a catalog has few parts");
+        entries.extend((parts..self.parts).map(|index| (part_key(index), None)));
+        Writes { entries, bytes: base.len() + bytes, layout: Layout { is_split: true, bytes, parts } }
     }
 }
 
 // === impl Writes ===
 
 impl Writes {
-    /// Puts them into a transition.
-    pub(crate) fn put(&self, tx: &mut Transition<'_>) {
+    /// Adds the writes to `tx`.
+    pub(crate) fn apply_to(&self, tx: &mut Transition<'_>) {
         for (key, value) in &self.entries {
             match value {
                 Some(value) => tx.put(key, value),
@@ -177,44 +184,44 @@ impl Writes {
     }
 }
 
-/// Reads what lies apart under a prefix; how many bytes that is.
-fn read<V: Serialize + DeserializeOwned>(
+/// Decodes each entry under `prefix`, and returns their total encoded size.
+fn load_entries<V: Serialize + DeserializeOwned>(
     state: &Keyspace,
     prefix: &[u8],
-    mut take: impl FnMut(V),
+    mut insert: impl FnMut(V),
 ) -> Result<usize, MachineError> {
-    let (mut bytes, mut damaged) = (0, None);
+    let (mut bytes, mut decode_error) = (0, None);
     state.scan(prefix, |_, value| match codec::decode::<V>(value) {
-        Ok(found) => {
-            // As this release would write it: all voters count alike.
-            bytes += codec::encode(&found).len();
-            take(found);
+        Ok(entry) => {
+            // Measure the entry in this release's encoding, so that all voters compute the same size.
+            bytes += codec::encode(&entry).len();
+            insert(entry);
             ControlFlow::Continue(())
         }
-        Err(why) => {
-            damaged = Some(MachineError::new(why));
+        Err(error) => {
+            decode_error = Some(MachineError::new(error));
             ControlFlow::Break(())
         }
     })?;
-    damaged.map_or(Ok(bytes), Err)
+    decode_error.map_or(Ok(bytes), Err)
 }
 
-/// What differs between two states of what lies under a prefix.
-fn compare<K: Key, V: Serialize + PartialEq>(
+/// Appends the writes for the entries under `prefix` that differ, and updates the total size in `bytes`.
+fn diff_entries<K: EntryId, V: Serialize + PartialEq>(
     prefix: &[u8],
     before: &SharedMap<K, Arc<V>>,
     after: &SharedMap<K, Arc<V>>,
     entries: &mut Vec<(Vec<u8>, Option<Vec<u8>>)>,
     bytes: &mut usize,
 ) {
-    for Difference { key, before, now } in after.differences(before) {
-        let value = now.map(|is| codec::encode(is.as_ref()));
+    for Difference { key, before, after: now } in after.differences(before) {
+        let value = now.map(|new| codec::encode(new.as_ref()));
         *bytes += value.as_ref().map_or(0, Vec::len);
-        *bytes -= before.map_or(0, |was| codec::encode(was.as_ref()).len());
-        entries.push(([prefix, &key.bytes()].concat(), value));
+        *bytes -= before.map_or(0, |old| codec::encode(old.as_ref()).len());
+        entries.push(([prefix, &key.key_bytes()].concat(), value));
     }
 }
 
-fn part_key(at: u32) -> Vec<u8> {
-    [CATALOG, &at.to_be_bytes()].concat()
+fn part_key(index: u32) -> Vec<u8> {
+    [CATALOG, &index.to_be_bytes()].concat()
 }

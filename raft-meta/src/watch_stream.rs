@@ -1,7 +1,7 @@
-//! One watcher's stream: a snapshot if it needs one, then changes in order without a gap.
+//! One catalog watcher's stream: a snapshot if needed, then the changes in order without gaps.
 //!
-//! A watch stream is pulled by its watcher and buffers nothing of its own: a watcher too slow for the
-//! changes that are kept gets a fresh snapshot.
+//! The stream is pull-based and has no buffer of its own. A watcher that falls behind the shared change buffer gets a
+//! new snapshot.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,45 +13,50 @@ use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::{Instant, timeout_at};
 
-use crate::published_catalog::{Note, PublishedCatalog};
+use crate::published_catalog::{CatalogNotification, PublishedCatalog};
 
-/// A quiet stream says this often that it lives.
-pub(crate) const ALIVE: Duration = Duration::from_secs(5);
+/// How often an idle stream sends a heartbeat.
+pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 
-/// One watcher's place in the changes.
+/// One watcher's position in the sequence of changes.
 pub(crate) struct CatalogWatch {
     published: Arc<PublishedCatalog>,
-    notes: broadcast::Receiver<Note>,
-    /// The revision that the watcher has once it has read what was given to it.
-    sent: u64,
-    /// Whether changes alone may not bring it up to date.
-    behind: bool,
+    notifications: broadcast::Receiver<CatalogNotification>,
+    /// The watcher's revision after it applies all events returned so far.
+    sent_revision: u64,
+    /// Whether the watcher may have missed changes and need a snapshot.
+    may_need_snapshot: bool,
 }
 
 // === impl CatalogWatch ===
 
 impl CatalogWatch {
-    pub(crate) fn new(published: Arc<PublishedCatalog>, notes: broadcast::Receiver<Note>, revision: u64) -> Self {
-        Self { published, notes, sent: revision, behind: true }
+    pub(crate) fn new(
+        published: Arc<PublishedCatalog>,
+        notifications: broadcast::Receiver<CatalogNotification>,
+        revision: u64,
+    ) -> Self {
+        Self { published, notifications, sent_revision: revision, may_need_snapshot: true }
     }
 
-    /// The next thing to tell the watcher. Nothing is lost if the future is dropped.
+    /// Returns the watcher's next event. This method is cancel safe.
     pub(crate) async fn next(&mut self) -> WatchEvent {
-        let alive_at = Instant::now() + ALIVE;
+        let heartbeat_at = Instant::now() + HEARTBEAT_INTERVAL;
         let event = loop {
             if let Some(snapshot) = self.snapshot() {
                 break snapshot;
             }
-            match timeout_at(alive_at, self.notes.recv()).await {
-                Err(_) => break Event::Alive(self.sent),
-                Ok(Ok(Note::Changed(change))) if change.from_revision == self.sent => {
-                    self.sent += 1;
+            match timeout_at(heartbeat_at, self.notifications.recv()).await {
+                Err(_) => break Event::Alive(self.sent_revision),
+                Ok(Ok(CatalogNotification::Changed(change))) if change.from_revision == self.sent_revision => {
+                    self.sent_revision += 1;
                     break Event::Change(change.as_ref().clone());
                 }
-                // Older than what the watcher has: it was in its snapshot, or this voter lags behind the one it listened to before.
-                Ok(Ok(Note::Changed(change))) if change.from_revision < self.sent => {}
-                Ok(Ok(Note::Changed(_) | Note::Replaced) | Err(RecvError::Lagged(_))) => {
-                    self.behind = true;
+                // The watcher already has this change, from its snapshot or from a previous voter that is ahead of this
+                // one.
+                Ok(Ok(CatalogNotification::Changed(change))) if change.from_revision < self.sent_revision => {}
+                Ok(Ok(CatalogNotification::Changed(_) | CatalogNotification::Replaced) | Err(RecvError::Lagged(_))) => {
+                    self.may_need_snapshot = true;
                 }
                 Ok(Err(RecvError::Closed)) => {
                     unreachable!("the stream holds the published catalog, which holds the sender")
@@ -61,16 +66,16 @@ impl CatalogWatch {
         WatchEvent { event: Some(event) }
     }
 
-    /// A snapshot, if changes may have been missed and the catalog is newer than what the watcher has.
+    /// A snapshot, if changes may have been missed and the catalog is newer than the watcher's.
     fn snapshot(&mut self) -> Option<Event> {
-        if !std::mem::take(&mut self.behind) {
+        if !std::mem::take(&mut self.may_need_snapshot) {
             return None;
         }
         let catalog = self.published.catalog();
-        if catalog.revision <= self.sent {
+        if catalog.revision <= self.sent_revision {
             return None;
         }
-        self.sent = catalog.revision;
+        self.sent_revision = catalog.revision;
         Some(Event::Snapshot(codec::encode(catalog.as_ref())))
     }
 }

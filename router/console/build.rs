@@ -1,4 +1,4 @@
-//! Lists the files of the console, so that the binary holds whatever is in its folder.
+//! Generates the list of files in `assets/`, so that the binary embeds all of them.
 
 use std::error::Error;
 use std::fmt::Write;
@@ -8,12 +8,12 @@ use std::{env, fs};
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=assets");
     let root = Path::new(&env::var("CARGO_MANIFEST_DIR")?).join("assets");
-    let (mut folders, mut names) = (vec![root.clone()], Vec::new());
-    while let Some(folder) = folders.pop() {
-        for entry in fs::read_dir(folder)? {
+    let (mut dirs, mut names) = (vec![root.clone()], Vec::new());
+    while let Some(dir) = dirs.pop() {
+        for entry in fs::read_dir(dir)? {
             let path = entry?.path();
             if path.is_dir() {
-                folders.push(path);
+                dirs.push(path);
             } else {
                 names.push(path.strip_prefix(&root)?.display().to_string());
             }

@@ -1,10 +1,11 @@
-//! The router: the stateless process that callers talk to.
+//! The router: the stateless process that serves clients.
 //!
-//! It holds nothing that could be lost: the catalog that it judges by is a copy, and what is being imported is spooled and thrown away.
-//! Routers and nodes meet in `dnc_proto` and `dnc_core` only.
+//! It stores nothing that could be lost: its catalog (the cluster metadata) is a copy, and imports use only temporary
+//! files. Routers and nodes interact only through the types of `dnc_proto` and `dnc_core`.
 //!
-//! This crate has the settings, the listeners and the list of services. `dnc_server` serves gRPC and REST, `dnc_pipeline` admits
-//! requests and checks numbers, and each crate in `services/` owns its operations. Start at [`run`]. The re-exports are released API.
+//! This crate has the settings, the listeners and the list of services. `dnc_server` serves gRPC and REST,
+//! `dnc_pipeline` admits requests and checks numbers, and each crate in `services/` owns its operations. Start at
+//! [`run`]. The re-exports are released API.
 
 mod integrations;
 mod options;
@@ -17,7 +18,7 @@ mod tests;
 
 pub use dnc_audit::AuditOptions;
 pub use dnc_client as client;
-pub use dnc_cluster::decide::{ChangeError, confirm, propose};
+pub use dnc_cluster::commit::{ChangeError, confirm, propose};
 pub use dnc_cluster::{Cluster, SharedCluster};
 pub use dnc_events::EventOptions;
 pub use dnc_keyring::api_key::{generate as generate_api_key, read_key as read_api_key};

@@ -1,4 +1,4 @@
-//! What can be set about a router, and every limit that it keeps.
+//! The router's settings, with their defaults and validation.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use dnc_backup::BackupOptions;
 use dnc_events::EventOptions;
 use dnc_integrations::{IntegrationOptions, RespOptions, SipOptions};
 use dnc_lists::import::ImportOptions;
-use dnc_lists::schedule::BadSchedule;
+use dnc_lists::schedule::ScheduleError;
 use dnc_pipeline::jwt::JwtOptions;
 use dnc_pipeline::{Limits, Mode, TenantLimit};
 use dnc_remote::SyncOptions;
@@ -21,60 +21,61 @@ use serde::{Deserialize, Serialize};
 pub struct Options {
     /// Service addresses of the meta voters, `host:port`.
     pub meta: Vec<String>,
-    /// Service addresses of nodes that can tell the catalog while the meta group cannot. Optional.
+    /// Service addresses of nodes that can provide the catalog while the meta group is unavailable. Optional.
     pub nodes: Vec<String>,
-    /// Time for a check where the caller does not ask for less, milliseconds.
+    /// Timeout for a check, unless the client requests a shorter one, in milliseconds.
     pub deadline_ms: u64,
-    /// How long a check waits for a replica before it asks another one too, milliseconds.
+    /// How long a check waits for a replica before it also queries another one, in milliseconds.
     pub hedge_ms: u64,
-    /// Whether a leader's word is taken alone while it says that nobody else can lead. It assumes that the clocks of the
-    /// nodes run at the same rate, within a fifth; without it each check asks a majority and no clock is trusted.
+    /// Whether a shard leader may serve reads alone while it holds its lease. This assumes that the nodes' clock rates
+    /// differ by at most 20%. If disabled, every check reads from a quorum and relies on no clock.
     pub lease_reads: bool,
-    /// Whether single checks and packed bulks are answered past the general HTTP/2 server, which takes longer for them.
+    /// Whether single and packed checks use a fast path that bypasses the general HTTP/2 server.
     pub shortcut: bool,
-    /// Time for an opt-out to be added or removed, milliseconds.
+    /// Timeout for adding or removing an opt-out, in milliseconds.
     pub write_deadline_ms: u64,
-    /// Most numbers in one bulk check over gRPC.
+    /// Maximum count of numbers in one bulk check over gRPC.
     pub max_bulk_grpc: usize,
-    /// Most numbers in one bulk check over REST.
+    /// Maximum count of numbers in one bulk check over REST.
     pub max_bulk_rest: usize,
-    /// Largest body of a REST request, bytes.
+    /// Maximum size of a REST request body, in bytes.
     pub max_body_bytes: usize,
-    /// Requests that are under way at once, over both APIs, each tenant's share of them included; more are refused with
-    /// a time to come back.
+    /// Maximum number of concurrent requests across gRPC and REST, including each tenant's share. Further requests are
+    /// rejected with a retry delay.
     pub max_in_flight: usize,
     /// Bytes of memory for all requests in progress. One request may use a third of it. It is raised if `max_body_bytes` or a bulk
     /// limit needs more.
     pub max_request_memory_bytes: usize,
-    /// Concurrent uploads of lead, opt-out and exemption files.
+    /// Maximum number of concurrent uploads of lead, opt-out and exemption files.
     pub max_uploads: usize,
-    /// The size of one such file, also when it is unpacked.
+    /// Maximum size of one such file, both before and after decompression.
     pub max_upload_bytes: u64,
-    /// Connections at once, over both APIs; more are closed.
+    /// Maximum number of open connections across gRPC and REST. Further connections are closed.
     pub max_connections: usize,
-    /// How long the head of an HTTP request may take to arrive, and a connection may be idle before it, milliseconds. Longer than
-    /// proxies keep idle connections: one that closes first loses no request.
+    /// Timeout for receiving an HTTP request's headers, including the idle time before them, in milliseconds. It should
+    /// exceed a proxy's idle timeout: no request is lost if the proxy closes the connection first.
     pub header_read_ms: u64,
-    /// How old a connection gets, seconds: then its caller opens another one, by which new routers get their share of calls. What
-    /// is under way on it is answered.
+    /// Maximum age of a connection, in seconds. The client then reconnects, which spreads load to new routers. Requests
+    /// in flight are completed.
     pub max_connection_age_s: u64,
-    /// Sites whose pages may use the REST API in a browser, such as `https://crm.example`. Pages of others change nothing and read
-    /// nothing.
+    /// Origins whose web pages may use the REST API, such as `https://crm.example`. Pages from other origins can
+    /// neither read nor write.
     pub allowed_origins: Vec<Origin>,
     /// Whether the web console is served at `/` of the REST port.
     pub console: bool,
-    /// Folder for the files of an import while it lasts.
+    /// Directory for the temporary files of imports in progress.
     pub spool_dir: PathBuf,
-    /// File with the key that providers' keys are encrypted with: 32 bytes, hexadecimal or base64. With an empty name it is
-    /// the variable `DNC_SECRET_KEY`; without either, providers' keys are refused.
+    /// File with the key that encrypts list providers' credentials: 32 bytes, in hexadecimal or base64. If empty, the
+    /// environment variable `DNC_SECRET_KEY` is used. Without either, credentials are rejected.
     pub secret_key_file: PathBuf,
-    /// Whether callers need an API key.
+    /// Whether clients need an API key.
     pub authentication: Mode,
-    /// File with an API key that is an admin's of the whole cluster, whatever keys the catalog holds: the first one. Optional.
+    /// File with the initial cluster-wide admin API key, which is valid regardless of the keys in the catalog.
+    /// Optional.
     pub admin_key_file: PathBuf,
-    /// How fast the keys and tokens of tenants may check here.
+    /// Rate limits on this router for checks with each tenant's keys and tokens.
     pub tenant_limits: Vec<TenantLimit>,
-    /// Tokens of a company's own login service, which are taken besides API keys.
+    /// Tokens from the company's identity provider, which are accepted in addition to API keys.
     pub jwt: JwtOptions,
     /// The ID of the cluster that this router belongs to, from `dnc cluster status`. Any other cluster returns UNKNOWN until it is
     /// restored or told to start fresh. Optional.
@@ -86,7 +87,7 @@ pub struct Options {
     pub import: ImportOptions,
     /// Limits on syncs, and how their sources are reached.
     pub sync: SyncOptions,
-    /// Backups that are made by schedule.
+    /// Scheduled backups.
     pub backup: BackupOptions,
     /// The audit log.
     pub audit: AuditOptions,
@@ -100,36 +101,36 @@ pub struct Options {
     pub sip: SipOptions,
 }
 
-/// Settings that make no router.
+/// Why a router's settings are invalid.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum BadOptions {
-    /// Nobody to ask for the catalog.
+    /// There is no address to get the catalog from.
     #[error("a router needs the address of a meta voter or of a node")]
     NoPeers,
-    /// A limit that lets nothing through.
+    /// The named limit is 0, which would allow nothing.
     #[error("{0} must be at least 1")]
     Zero(&'static str),
-    /// A place that is none.
+    /// An entry of `sync.places` is not a valid URL.
     #[error("sync.places: {0} is not a directory, server or bucket URL")]
     BadPlace(String),
-    /// Tokens would let in nobody, or anybody.
+    /// The JWT settings would accept no token, or any token.
     #[error("jwt: {0}")]
     BadJwt(&'static str),
-    /// They would limit nobody.
+    /// Tenant limits have no effect without authentication.
     #[error("tenant_limits apply to API keys and tokens, but authentication is off; enable it or remove the limits")]
     LimitsWithoutKeys,
-    /// It would match no cluster.
+    /// `expected_cluster_id` is malformed.
     #[error("expected_cluster_id must be 32 hexadecimal digits, as shown by `dnc cluster status`")]
     BadClusterId,
-    /// Backups cannot be made so.
+    /// The backup schedule is invalid.
     #[error("backup.schedule: {0}")]
-    BadSchedule(#[from] BadSchedule),
-    /// A limit beyond what answers can carry.
+    BadSchedule(#[from] ScheduleError),
+    /// A limit exceeds its supported maximum.
     #[error("{name} must be at most {max}")]
     TooLarge {
         /// The setting.
         name: &'static str,
-        /// The most it can be.
+        /// The largest allowed value.
         max: u64,
     },
 }
@@ -154,7 +155,7 @@ impl Default for Options {
             max_uploads: 4,
             max_upload_bytes: 2 << 30,
             max_connections: 10_000,
-            // nginx and the balancers of clouds close after 60 s.
+            // nginx and cloud load balancers close idle connections after 60 s.
             header_read_ms: 90_000,
             max_connection_age_s: 1_800,
             allowed_origins: Vec::new(),
@@ -186,16 +187,16 @@ impl Options {
         u128::from_str_radix(&digits, 16).ok().filter(|_| digits.len() == 32)
     }
 
-    /// Refuses settings that make no router.
+    /// Validates the settings.
     pub fn check(&self) -> Result<(), BadOptions> {
         if self.meta.is_empty() && self.nodes.is_empty() {
             return Err(BadOptions::NoPeers);
         }
-        if let Some(place) = self.sync.bad_place() {
-            return Err(BadOptions::BadPlace(place.into()));
+        if let Some(location) = self.sync.bad_place() {
+            return Err(BadOptions::BadPlace(location.into()));
         }
-        if let Some(fault) = self.jwt.fault() {
-            return Err(BadOptions::BadJwt(fault));
+        if let Some(reason) = self.jwt.validation_error() {
+            return Err(BadOptions::BadJwt(reason));
         }
         if self.authentication == Mode::Off && !self.tenant_limits.is_empty() {
             return Err(BadOptions::LimitsWithoutKeys);
@@ -252,7 +253,7 @@ impl Options {
         Limits { deadline, max_in_flight, max_request_memory, max_connections, max_bulk_grpc, max_bulk_rest }
     }
 
-    pub(crate) fn api(&self) -> dnc_api::Settings {
+    pub(crate) fn api_settings(&self) -> dnc_api::Settings {
         dnc_api::Settings {
             authentication: self.authentication,
             allowed_origins: self.allowed_origins.clone(),
@@ -270,11 +271,11 @@ impl Options {
         }
     }
 
-    /// What of it is for lists.
+    /// The settings for the lists service.
     pub fn lists(&self) -> dnc_lists::Options {
         dnc_lists::Options {
             spool_dir: self.spool_dir.clone(),
-            check: self.deadline(),
+            check_timeout: self.deadline(),
             import: self.import.clone(),
             sync: self.sync.clone(),
         }
@@ -287,22 +288,22 @@ impl Options {
             .max(4_096 * self.max_bulk_grpc.max(self.max_bulk_rest))
     }
 
-    /// Time for a check.
+    /// The timeout for a check.
     pub fn deadline(&self) -> Duration {
         Duration::from_millis(self.deadline_ms)
     }
 
-    /// Time for the head of an HTTP request.
+    /// The timeout for receiving an HTTP request's headers.
     pub fn header_read(&self) -> Duration {
         Duration::from_millis(self.header_read_ms)
     }
 
-    /// How old a connection gets.
+    /// The age at which a connection is closed gracefully.
     pub fn max_connection_age(&self) -> Duration {
         Duration::from_secs(self.max_connection_age_s)
     }
 
-    /// Time for an opt-out.
+    /// The timeout for adding or removing an opt-out.
     pub fn write_deadline(&self) -> Duration {
         Duration::from_millis(self.write_deadline_ms)
     }
@@ -317,28 +318,28 @@ mod tests {
     }
 
     #[test]
-    fn the_defaults_need_a_peer_and_nothing_else() {
+    fn defaults_require_only_a_peer() {
         assert_eq!(Options::default().check(), Err(BadOptions::NoPeers));
         assert_eq!(with_peer().check(), Ok(()));
     }
 
     #[test]
-    fn limits_of_tenants_need_authentication() {
+    fn tenant_limits_require_authentication() {
         let tenant_limits = vec!["*=10".to_owned().try_into().expect("a limit")];
-        let open = Options { tenant_limits, ..with_peer() };
-        assert_eq!(open.check(), Err(BadOptions::LimitsWithoutKeys));
-        assert_eq!(Options { authentication: Mode::Required, ..open }.check(), Ok(()));
+        let without_auth = Options { tenant_limits, ..with_peer() };
+        assert_eq!(without_auth.check(), Err(BadOptions::LimitsWithoutKeys));
+        assert_eq!(Options { authentication: Mode::Required, ..without_auth }.check(), Ok(()));
     }
 
     #[test]
-    fn a_place_that_is_none_is_refused() {
+    fn invalid_sync_location_is_rejected() {
         let mut options = with_peer();
         options.sync.places = vec!["file:///backups".into(), "/var/lists".into()];
         assert_eq!(options.check(), Err(BadOptions::BadPlace("/var/lists".into())));
     }
 
     #[test]
-    fn a_limit_of_zero_and_an_absurd_one_are_refused_by_name() {
+    fn out_of_range_limit_is_rejected_by_name() {
         let mut options = with_peer();
         options.max_bulk_rest = 0;
         assert_eq!(options.check(), Err(BadOptions::Zero("max_bulk_rest")));
@@ -348,9 +349,9 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_setting_is_refused() {
+    fn unknown_setting_is_rejected() {
         assert!(serde_json::from_str::<Options>(r#"{"max_bulk": 5}"#).is_err());
-        let options: Options = serde_json::from_str(r#"{"max_bulk_rest": 5}"#).expect("reads");
+        let options: Options = serde_json::from_str(r#"{"max_bulk_rest": 5}"#).expect("valid settings");
         assert_eq!(options.max_bulk_rest, 5);
         assert_eq!(options.max_bulk_grpc, 10_000);
     }

@@ -1,4 +1,5 @@
-//! Starts a router and stops it: catalog, way to the shards, the two APIs, and a bounded end.
+//! A router's lifecycle: starts the catalog watch, the shard client and the gRPC and REST servers, and shuts them down
+//! within a time limit.
 
 use std::io;
 use std::path::PathBuf;
@@ -7,14 +8,14 @@ use std::time::Duration;
 
 use dnc_backup::ContinuousBackup;
 use dnc_clock as clock;
-use dnc_cluster::{ClusterClient, SharedCluster, actor, can_answer};
-use dnc_integrations::{BadSipSettings, HttpPort, Integrations, RespServer, SipServer, Sockets};
+use dnc_cluster::{ClusterClient, SharedCluster, actor, can_serve};
+use dnc_integrations::{HttpPort, Integrations, RespServer, SipServer, SipSettingsError, Sockets};
 use dnc_keyring::Keyring;
-use dnc_keyring::api_key::{BadAdminKey, read_key};
-use dnc_keyring::secrets::{BadKey, Secrets};
-use dnc_meta_client::{CatalogCache, MetaClient, NotOne};
+use dnc_keyring::api_key::{ApiKeyFileError, read_key};
+use dnc_keyring::secrets::{SecretKeyError, Secrets};
+use dnc_meta_client::{CatalogCache, DiscoveryError, MetaClient};
 use dnc_pipeline::Mode;
-use dnc_pipeline::jwt::{BadJwks, PublicKeys, Tokens};
+use dnc_pipeline::jwt::{JwksError, PublicKeys, TokenVerifier};
 use dnc_read::route::{ReadPolicy, ShardClient, gossip};
 use dnc_server::{HttpApp, grpc, rest, serve_grpc, serve_http};
 use dnc_tls::Tls;
@@ -32,13 +33,13 @@ use crate::integrations::IntegrationRoutes;
 use crate::options::{BadOptions, Options};
 use crate::services::{Services, Startup};
 
-/// Time for what is under way to end when the router stops.
-const SHUTDOWN: Duration = Duration::from_secs(5);
-/// Time for what was counted and recorded to be written when the router stops.
-const LAST_COUNTS: Duration = Duration::from_secs(2);
-/// A router that does not answer by then says why; and again after each longer while.
-const NOT_READY_AFTER: Duration = Duration::from_secs(10);
-const NOT_READY_AGAIN: Duration = Duration::from_secs(60);
+/// How long shutdown waits for work in flight.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long shutdown then waits for the remaining counters and records to be written.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
+/// A router that is not ready logs the reason after this delay, and then at the interval below.
+const NOT_READY_LOG_DELAY: Duration = Duration::from_secs(10);
+const NOT_READY_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Where a router listens.
 #[derive(Debug)]
@@ -49,32 +50,32 @@ pub struct Listeners {
     pub http: std::net::TcpListener,
     /// For dialers and phone switches.
     pub integrations: Sockets,
-    /// How they are secured, and the connections that the router opens.
+    /// The TLS configuration for these listeners and for outgoing connections.
     pub tls: Tls,
 }
 
-/// Why a router ended.
+/// Why a router failed to start or exited.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The settings make no router.
+    /// The settings are invalid.
     #[error("invalid router settings")]
     Options(#[from] BadOptions),
-    /// The key that providers' keys are encrypted with cannot be read.
+    /// The key that encrypts list providers' credentials cannot be read.
     #[error("failed to read the encryption key for provider API keys")]
-    Secrets(#[from] BadKey),
-    /// The first admin's key cannot be read.
+    Secrets(#[from] SecretKeyError),
+    /// The initial admin API key cannot be read.
     #[error("failed to load the initial admin API key")]
-    AdminKey(#[from] BadAdminKey),
+    AdminKey(#[from] ApiKeyFileError),
     /// The keys that tokens are signed with cannot be read.
     #[error("failed to load the token signing keys (jwt.jwks)")]
-    Jwks(#[from] BadJwks),
-    /// The settings of the audit log make no archive.
+    Jwks(#[from] JwksError),
+    /// The audit archive's settings are invalid.
     #[error("failed to load the audit log settings")]
     Audit(#[from] dnc_audit::Error),
     /// The SIP server cannot start.
     #[error("invalid SIP settings")]
-    Sip(#[from] BadSipSettings),
-    /// The folder for the files of imports cannot be made.
+    Sip(#[from] SipSettingsError),
+    /// The directory for temporary import files cannot be created.
     #[error("failed to create the spool directory {}", .0.display())]
     Spool(PathBuf, #[source] io::Error),
     /// A listener cannot be used.
@@ -83,19 +84,19 @@ pub enum Error {
     /// The descriptors for gRPC reflection cannot be read.
     #[error("failed to set up gRPC reflection")]
     Reflection(#[from] tonic_reflection::server::Error),
-    /// It was given addresses of several clusters.
+    /// The configured addresses belong to different clusters.
     #[error(transparent)]
-    Cluster(#[from] NotOne),
+    Cluster(#[from] DiscoveryError),
     /// A server failed.
     #[error("failed to serve {0}")]
     Serve(&'static str, #[source] Box<dyn std::error::Error + Send + Sync>),
 }
 
-/// Runs a router until `stop`, or until one of its servers fails.
+/// Runs a router until `stop` is canceled or one of its servers fails.
 ///
-/// `ready` becomes true when the router knows the catalog, the shards are placed, and a node has told what time it is; from then
-/// on it answers. `metrics` writes the process's metrics. Once stopped it takes no new requests and ends
-/// within seven seconds, whatever is under way.
+/// `ready` becomes true once the router can serve checks: it has the catalog, the shards are placed, and a node has
+/// reported its time. `metrics` renders the process's metrics. After `stop`, the router accepts no new requests and
+/// exits within 7 seconds, even if some are still in flight.
 pub fn run(
     options: Options,
     listeners: Listeners,
@@ -103,11 +104,11 @@ pub fn run(
     ready: watch::Sender<bool>,
     stop: CancellationToken,
 ) -> BoxFuture<'static, Result<(), Error>> {
-    // Boxed, so that the code of all that this does is made in this crate, once, and not in each that calls it.
-    Box::pin(run_on(options, listeners, metrics, ready, stop))
+    // Boxed, so that this large future is compiled once in this crate, instead of in every calling crate.
+    Box::pin(run_inner(options, listeners, metrics, ready, stop))
 }
 
-async fn run_on(
+async fn run_inner(
     options: Options,
     listeners: Listeners,
     metrics: rest::Metrics,
@@ -116,70 +117,78 @@ async fn run_on(
 ) -> Result<(), Error> {
     options.check()?;
     let secrets = Secrets::load(&options.secret_key_file)?;
-    // Read again for each backup; that it cannot be read is better known now.
-    Keyring::load(&options.backup.key_file).map_err(BadKey::from)?;
+    // Each backup reloads this file. Loading it here reports an unreadable file at startup.
+    Keyring::load(&options.backup.key_file).map_err(SecretKeyError::from)?;
     let admin_key = read_key(&options.admin_key_file)?;
     let token_keys = match options.jwt.jwks.as_str() {
         "" => None,
         jwks => Some(PublicKeys::open(jwks, &options.jwt.ca_file).await?),
     };
-    let tokens = token_keys.clone().map(|keys| Tokens::new(options.jwt.clone(), keys));
-    std::fs::create_dir_all(&options.spool_dir).map_err(|why| Error::Spool(options.spool_dir.clone(), why))?;
+    let tokens = token_keys.clone().map(|keys| TokenVerifier::new(options.jwt.clone(), keys));
+    std::fs::create_dir_all(&options.spool_dir).map_err(|error| Error::Spool(options.spool_dir.clone(), error))?;
     initialize_metrics();
-    let grpc_listener = listener(listeners.grpc).map_err(|why| Error::Listen("gRPC", why))?;
-    let http_listener = listener(listeners.http).map_err(|why| Error::Listen("HTTP", why))?;
-    let tls_if = |is_wanted| if is_wanted { listeners.tls.clone() } else { Tls::clear() };
-    let (own_tls, resp_tls) = (tls_if(options.integrations.tls), tls_if(options.resp.tls));
+    let grpc_listener = into_tokio(listeners.grpc).map_err(|error| Error::Listen("gRPC", error))?;
+    let http_listener = into_tokio(listeners.http).map_err(|error| Error::Listen("HTTP", error))?;
+    let tls_if = |is_enabled| if is_enabled { listeners.tls.clone() } else { Tls::plaintext() };
+    let (integrations_tls, resp_tls) = (tls_if(options.integrations.tls), tls_if(options.resp.tls));
     let settings = dnc_integrations::Settings {
         options: options.integrations.clone(),
         resp: options.resp.clone(),
-        listeners: listeners.integrations.listeners(own_tls.is_on(), resp_tls.is_on()),
+        listeners: listeners.integrations.listeners(integrations_tls.is_enabled(), resp_tls.is_enabled()),
         needs_key: options.authentication == Mode::Required,
         max_packed: options.max_bulk_grpc,
     };
-    let Sockets { http: own_listener, resp, sip, sip_tls } = listeners.integrations;
-    let own_listener = own_listener.map(listener).transpose().map_err(|why| Error::Listen("the integrations", why))?;
+    let Sockets { http: integrations_listener, resp, sip, sip_tls } = listeners.integrations;
+    let integrations_listener =
+        integrations_listener.map(into_tokio).transpose().map_err(|error| Error::Listen("the integrations", error))?;
     let sip = SipServer::load(&options.sip, sip, sip_tls, settings.needs_key)?;
 
     let cache = CatalogCache::new();
     let tls = listeners.tls;
-    let meta = MetaClient::over(tls.clone(), options.meta.clone());
-    let looked = CancellationToken::new();
+    let meta = MetaClient::with_tls(tls.clone(), options.meta.clone());
+    let predecessor_search = CancellationToken::new();
     let cluster = {
-        let reading = ReadPolicy { hedge: Duration::from_millis(options.hedge_ms), leases: options.lease_reads };
+        let read_policy = ReadPolicy { hedge: Duration::from_millis(options.hedge_ms), leases: options.lease_reads };
         SharedCluster::from(
-            ClusterClient::from(ShardClient::new(meta.clone(), cache.clone(), reading))
-                .kept_empty_until(looked.clone()),
+            ClusterClient::from(ShardClient::new(meta.clone(), cache.clone(), read_policy))
+                .delay_changes_until(predecessor_search.clone()),
         )
     };
     let seeds = options.nodes.clone();
-    let known_at = (options.meta.clone(), options.nodes.clone());
-    actor::name_router(grpc_listener.local_addr().map_or(0, |address| address.port()));
+    let peer_addresses = (options.meta.clone(), options.nodes.clone());
+    actor::set_router_name(grpc_listener.local_addr().map_or(0, |address| address.port()));
     let address = grpc_listener.local_addr().map_or_else(|_| "unnamed".into(), |address| address.to_string());
-    meta.set_router(&address, || clock::process().off_ms());
-    let startup = Startup { secrets, admin_key, tokens, address, predecessor_search: looked.clone() };
+    meta.set_router(&address, || clock::process().offset_ms());
+    let startup = Startup { secrets, admin_key, tokens, address, predecessor_search: predecessor_search.clone() };
     let services = Arc::new(Services::new(cluster.clone(), &options, startup)?);
-    let (context, serving) = (&services.context, &services.context.stop);
+    let (context, stop_serving) = (&services.context, &services.context.stop);
     let (rpcs, health) = grpc::services(context, &services.all)?;
 
     let mut servers = JoinSet::new();
-    let following = dnc_meta_client::follow(meta.clone(), cache.clone(), serving.clone());
-    servers.spawn(async { Ok(following.await?) });
+    let catalog_watch = dnc_meta_client::follow(meta.clone(), cache.clone(), stop_serving.clone());
+    servers.spawn(async { Ok(catalog_watch.await?) });
     let mut background: JoinSet<()> = services.all.iter().flat_map(|service| service.tasks(context)).collect();
-    background.spawn(gossip::seed(meta, cache.clone(), seeds, serving.clone()));
-    background.spawn(services.counters.clone().run(cluster.clone(), serving.clone()));
+    background.spawn(gossip::load_from_seeds(meta, cache.clone(), seeds, stop_serving.clone()));
+    background.spawn(services.counters.clone().run(cluster.clone(), stop_serving.clone()));
     background.spawn(look_for_predecessor(Arc::clone(&services), options.expected_cluster()));
     // These outlast the servers: a strict check that is in flight waits for its record.
-    let (mut recording, mut change_log) = (JoinSet::new(), JoinSet::new());
-    recording.spawn(services.audit.recorder().clone().run());
-    recording.spawn(services.events.violations().clone().run());
+    let (mut recorders, mut change_log) = (JoinSet::new(), JoinSet::new());
+    recorders.spawn(services.audit.recorder().clone().run());
+    recorders.spawn(services.events.violations().clone().run());
     change_log.spawn(ContinuousBackup::new(services.backups.clone()).run());
     if let Some(keys) = token_keys {
-        background.spawn(keys.follow(serving.clone()));
+        background.spawn(keys.refresh_loop(stop_serving.clone()));
     }
-    background.spawn(say_why_not(cache.clone(), ready.subscribe(), known_at, serving.clone()));
+    background.spawn(log_while_not_ready(cache.clone(), ready.subscribe(), peer_addresses, stop_serving.clone()));
     let integrations = Integrations::new(integration_services(&services, ready.subscribe()), settings);
-    background.spawn(tell_ready(cache, services.audit.clone(), looked, ready, health, serving.clone()));
+    background.spawn(report_readiness(
+        cache,
+        services.audit.clone(),
+        predecessor_search,
+        ready,
+        health,
+        stop_serving.clone(),
+    ));
 
     servers.spawn(serve_grpc(grpc_listener, tls.clone(), rpcs, Arc::clone(context)).map(Ok));
     let app =
@@ -187,61 +196,62 @@ async fn run_on(
     servers.spawn(
         serve_http(http_listener, tls, app(Some(services.rest(metrics)), HttpPort::Rest), Arc::clone(context)).map(Ok),
     );
-    if let Some(listener) = own_listener {
-        servers.spawn(serve_http(listener, own_tls, app(None, HttpPort::Own), Arc::clone(context)).map(Ok));
+    if let Some(listener) = integrations_listener {
+        servers
+            .spawn(serve_http(listener, integrations_tls, app(None, HttpPort::Dedicated), Arc::clone(context)).map(Ok));
     }
     if let Some(listener) = resp {
-        let served = RespServer::run(integrations.clone(), listener, resp_tls);
-        servers.spawn(served.map_err(|why| Error::Listen("the Redis protocol", why)));
+        let server = RespServer::run(integrations.clone(), listener, resp_tls);
+        servers.spawn(server.map_err(|error| Error::Listen("the Redis protocol", error)));
     }
     if let Some(sip) = sip {
-        servers.spawn(sip.run(integrations).map_err(|why| Error::Listen("SIP", why)));
+        servers.spawn(sip.run(integrations).map_err(|error| Error::Listen("SIP", error)));
     }
 
-    let failed = tokio::select! {
+    let early_exit = tokio::select! {
         () = stop.cancelled() => None,
-        Some(ended) = servers.join_next() => Some(ended),
+        Some(finished) = servers.join_next() => Some(finished),
     };
     info!("router shutting down");
-    let deadline = Instant::now() + SHUTDOWN;
-    serving.cancel();
-    services.lists.imports.finish(deadline).await;
-    services.lists.syncs.finish(deadline).await;
-    let ended = async {
+    let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
+    stop_serving.cancel();
+    services.lists.imports.drain(deadline).await;
+    services.lists.syncs.drain(deadline).await;
+    let finished = async {
         while servers.join_next().await.is_some() {}
         while background.join_next().await.is_some() {}
         services.events.finish().await;
     };
-    if tokio::time::timeout_at(deadline, ended).await.is_err() {
-        warn!(limit = ?SHUTDOWN, "shutdown timed out with requests in flight");
+    if tokio::time::timeout_at(deadline, finished).await.is_err() {
+        warn!(limit = ?SHUTDOWN_TIMEOUT, "shutdown timed out with requests in flight");
     }
-    recording.shutdown().await;
-    let last = Instant::now() + LAST_COUNTS;
-    let logging = async {
+    recorders.shutdown().await;
+    let flush_deadline = Instant::now() + FLUSH_TIMEOUT;
+    let flush_change_log = async {
         let Some(Ok(log)) = change_log.join_next().await else { return false };
-        log.finish(last).await
+        log.finish(flush_deadline).await
     };
-    let (logged, counted, recorded, published) = tokio::join!(
-        logging,
-        services.counters.write(&cluster, last),
-        services.audit.recorder().finish(last),
-        services.events.violations().write(last)
+    let (changes_flushed, counters_flushed, audit_flushed, violations_flushed) = tokio::join!(
+        flush_change_log,
+        services.counters.flush(&cluster, flush_deadline),
+        services.audit.recorder().finish(flush_deadline),
+        services.events.violations().flush(flush_deadline)
     );
-    if !logged {
+    if !changes_flushed {
         warn!("failed to write the last changes to the backup location before shutdown");
     }
-    if !published {
+    if !violations_flushed {
         warn!("failed to publish the last violations before shutdown");
     }
-    if !counted {
+    if !counters_flushed {
         warn!("failed to write the last counters before shutdown");
     }
-    if !recorded {
+    if !audit_flushed {
         warn!("failed to write the last audit records before shutdown; the audit log will show a gap");
     }
-    match failed {
+    match early_exit {
         Some(Ok(outcome)) => outcome,
-        Some(Err(why)) => Err(Error::Serve("requests", why.into())),
+        Some(Err(error)) => Err(Error::Serve("requests", error.into())),
         None => Ok(()),
     }
 }
@@ -271,53 +281,54 @@ fn initialize_metrics() {
     dnc_events::telemetry::initialize();
 }
 
-fn listener(listener: std::net::TcpListener) -> io::Result<TcpListener> {
+fn into_tokio(listener: std::net::TcpListener) -> io::Result<TcpListener> {
     listener.set_nonblocking(true)?;
     TcpListener::from_std(listener)
 }
 
-/// Says why the router does not answer yet, now and then, to whoever looks into its log.
-async fn say_why_not(
+/// Periodically logs why the router is not ready yet.
+async fn log_while_not_ready(
     cache: CatalogCache,
     mut ready: watch::Receiver<bool>,
     (meta, nodes): (Vec<String>, Vec<String>),
     stop: CancellationToken,
 ) {
-    let mut pause = NOT_READY_AFTER;
+    let mut delay = NOT_READY_LOG_DELAY;
     loop {
         tokio::select! {
             _ = ready.wait_for(|ready| *ready) => return,
             () = stop.cancelled() => return,
-            () = tokio::time::sleep(pause) => pause = NOT_READY_AGAIN,
+            () = tokio::time::sleep(delay) => delay = NOT_READY_LOG_INTERVAL,
         }
-        let known = cache.get();
-        let why = match &known.catalog {
+        let snapshot = cache.get();
+        let reason = match &snapshot.catalog {
             catalog if catalog.revision == 0 => {
                 "no meta voter or node has sent the catalog; check that one is running at these addresses"
             }
-            catalog if !can_answer(catalog) => {
+            catalog if !can_serve(catalog) => {
                 "the shards are not placed yet; the cluster is waiting for its first nodes"
             }
             _ => "no node has reported its clock yet",
         };
-        warn!(?meta, ?nodes, "router is not ready: {why}");
+        warn!(?meta, ?nodes, "router is not ready: {reason}");
     }
 }
 
-/// Tells whoever started the router, and health, once it can answer; and when it stops, or the cluster has gone on without it.
-async fn tell_ready(
+/// Updates `ready` and the gRPC health status: true once the router can serve checks, and false again when it stops or
+/// its release becomes too old for the cluster.
+async fn report_readiness(
     cache: CatalogCache,
     audit: dnc_audit::Audit,
-    looked: CancellationToken,
+    predecessor_search: CancellationToken,
     ready: watch::Sender<bool>,
     health: HealthReporter,
     stop: CancellationToken,
 ) {
-    grpc::report(&health, false).await;
+    grpc::report_health(&health, false).await;
     let mut revisions = cache.subscribe();
     loop {
         revisions.borrow_and_update();
-        if can_answer(&cache.get().catalog) {
+        if can_serve(&cache.get().catalog) {
             break;
         }
         tokio::select! {
@@ -325,21 +336,21 @@ async fn tell_ready(
             () = stop.cancelled() => return,
         }
     }
-    // Until then nothing is judged.
-    if stop.run_until_cancelled(clock::process().is_set()).await.is_none() {
+    // No check is evaluated until the clock is synchronized.
+    if stop.run_until_cancelled(clock::process().wait_for_sync()).await.is_none() {
         return;
     }
-    if stop.run_until_cancelled(looked.cancelled()).await.is_none() {
+    if stop.run_until_cancelled(predecessor_search.cancelled()).await.is_none() {
         return;
     }
     if stop.run_until_cancelled(audit.wait_open()).await.is_none() {
         return;
     }
-    grpc::report(&health, true).await;
+    grpc::report_health(&health, true).await;
     ready.send_replace(true);
     info!(revision = cache.get().catalog.revision, "router ready");
-    // Another router may know more, so callers are to go there.
-    let _ = stop.run_until_cancelled(cache.too_old()).await;
+    // If this release becomes too old, send clients to other routers, which may have a newer catalog.
+    let _ = stop.run_until_cancelled(cache.wait_until_too_old()).await;
     ready.send_replace(false);
-    grpc::report(&health, false).await;
+    grpc::report_health(&health, false).await;
 }

@@ -1,4 +1,4 @@
-//! The list of services, and what each is built from.
+//! Constructs all of the router's services and connects their dependencies.
 
 use std::sync::Arc;
 
@@ -17,12 +17,12 @@ use dnc_lists::ListsApi;
 use dnc_lists::import::Imports;
 use dnc_lists::registries::Registries;
 use dnc_lists::sync::Syncs;
-use dnc_operate::{OperateApi, Operators};
+use dnc_operate::{ClusterAdmin, OperateApi};
 use dnc_optouts::OptOutsApi;
 use dnc_optouts::exempt::Exemptions;
 use dnc_optouts::rules::Rules;
 use dnc_optouts::suppress::Suppressions;
-use dnc_pipeline::jwt::Tokens;
+use dnc_pipeline::jwt::TokenVerifier;
 use dnc_pipeline::{AuthSettings, Outputs, Pipeline};
 use dnc_reports::{Reports, ReportsApi};
 use dnc_scrub_service::ScrubApi;
@@ -34,14 +34,14 @@ use tokio_util::sync::CancellationToken;
 
 use crate::options::Options;
 
-/// What a starting router has besides its settings.
+/// The inputs that a router resolves at startup, in addition to its settings.
 #[derive(Default)]
 pub struct Startup {
     /// Encrypts provider keys and webhook secrets.
     pub secrets: Secrets,
     /// A cluster admin's key that is valid without the catalog.
     pub admin_key: Option<ApiKey>,
-    pub tokens: Option<Tokens>,
+    pub tokens: Option<TokenVerifier>,
     /// The name under which this router claims syncs.
     pub address: String,
     /// See [`Context::predecessor_search`].
@@ -71,13 +71,13 @@ impl Services {
             Audit::new(cluster.clone(), &options.audit, stop.clone()).with_archive(&options.audit, &options.sync)?;
         let events = Events::new(cluster.clone(), &options.events, stop.clone());
         let reports = Reports::new(cluster.clone(), counters.clone(), options.write_deadline());
-        let suppressions = Suppressions::new(cluster.clone(), options.write_deadline()).counted_by(counters.clone());
-        let exemptions = Exemptions::new(cluster.clone(), options.write_deadline()).beside(&suppressions);
+        let suppressions = Suppressions::new(cluster.clone(), options.write_deadline()).with_counters(counters.clone());
+        let exemptions = Exemptions::new(cluster.clone(), options.write_deadline()).sharing_limiter_with(&suppressions);
         let webhooks = Webhooks::new(events.clone(), suppressions.clone()).with_secrets(secrets.clone());
         let backups = Backups::new(cluster.clone(), Arc::clone(&list_options), options.backup.clone(), stop.clone());
         let imports = Imports::new(cluster.clone(), Arc::clone(&list_options), stop.clone());
         let syncs = Syncs::new(cluster.clone(), imports.clone(), list_options, secrets.clone(), stop.clone())
-            .on_router(&address);
+            .with_address(&address);
 
         let lists = Arc::new(ListsApi { registries: Registries::new(cluster.clone(), secrets), imports, syncs });
         let opt_outs = Arc::new(OptOutsApi {
@@ -108,7 +108,7 @@ impl Services {
             Arc::new(ReportsApi { reports }),
             Arc::new(BackupApi { backups: backups.clone(), location: options.backup.place.clone() }),
             Arc::new(OperateApi {
-                operators: Operators::new(cluster.clone()),
+                admin: ClusterAdmin::new(cluster.clone()),
                 audit: audit.clone(),
                 backups: backups.clone(),
                 webhooks,
@@ -125,7 +125,7 @@ impl Services {
             Outputs { audit: Arc::new(audit.clone()), events: Arc::new(events.clone()), counters: counters.clone() };
         let context = Arc::new(Context {
             pipeline: Pipeline::new(cluster.clone(), options.limits(), auth, outputs),
-            settings: options.api(),
+            settings: options.api_settings(),
             upload_slots: Shares::new(options.max_uploads),
             cluster,
             stop,
@@ -143,7 +143,7 @@ impl Services {
 
 #[cfg(test)]
 mod tests {
-    use dnc_cluster::testing::Fake;
+    use dnc_cluster::testing::FakeCluster;
     use dnc_core::command::ShardCommand;
     use dnc_core::tenant::DEFAULT_TENANT_ID as TENANT;
     use dnc_proto::v1;
@@ -151,10 +151,10 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_bulk_of_exemptions_makes_room_for_single_opt_outs() {
-        let fake = Fake::founded();
+    async fn bulk_exemptions_use_smaller_commands_after_a_single_opt_out() {
+        let fake = FakeCluster::bootstrapped();
         let state = crate::testing::services(&fake, Options::default(), None).opt_outs;
-        // All of one block, and so of one shard.
+        // All numbers are in one block, and therefore in one shard.
         let customer = |line: u32| v1::GrantExemptionRequest {
             phone_number: format!("201555{line:04}"),
             ground: "purchase".into(),
@@ -162,7 +162,7 @@ mod tests {
             granted_by: "crm".into(),
             ..Default::default()
         };
-        let last_command = async |lines: std::ops::Range<u32>| {
+        let last_command_size = async |lines: std::ops::Range<u32>| {
             let (items, source) = (lines.map(customer).collect(), "shop".into());
             let bulk = v1::BulkGrantExemptionsRequest { items, source, ..Default::default() };
             state.exemptions.grant_bulk(TENANT, bulk).await.expect("granted");
@@ -171,7 +171,7 @@ mod tests {
                 other => panic!("{other:?}"),
             }
         };
-        assert_eq!(last_command(0..128).await, 128);
+        assert_eq!(last_command_size(0..128).await, 128);
         let opt_out = v1::AddSuppressionRequest {
             phone_number: "2125550100".into(),
             reason: "asked".into(),
@@ -179,6 +179,6 @@ mod tests {
             ..Default::default()
         };
         state.suppressions.add(TENANT, opt_out).await.expect("added");
-        assert_eq!(last_command(128..256).await, 32);
+        assert_eq!(last_command_size(128..256).await, 32);
     }
 }

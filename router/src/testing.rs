@@ -1,12 +1,12 @@
-//! A gRPC server on loopback, over a cluster that answers on demand.
+//! Test helpers: the router's services and a gRPC server on loopback, backed by an in-memory cluster.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::extract::Request;
 use axum::response::Response;
-use dnc_cluster::testing::Fake;
-use dnc_pipeline::jwt::Tokens;
+use dnc_cluster::testing::FakeCluster;
+use dnc_pipeline::jwt::TokenVerifier;
 use dnc_server::{grpc, serve_grpc};
 use dnc_tls::Tls;
 use tokio::net::TcpListener;
@@ -16,7 +16,7 @@ use crate::options::Options;
 use crate::services::{Services, Startup};
 
 /// The services of a router that has finished starting.
-pub fn services(fake: &Fake, options: Options, tokens: Option<Tokens>) -> Services {
+pub fn services(fake: &FakeCluster, options: Options, tokens: Option<TokenVerifier>) -> Services {
     let startup = Startup { tokens, ..Startup::default() };
     startup.predecessor_search.cancel();
     Services::new(fake.shared(), &options, startup).expect("valid settings")
@@ -33,23 +33,28 @@ impl Oneshot for dnc_server::rest::App {
     }
 }
 
-/// Serves this cluster until the guard is dropped. Health says whether it is ready.
-pub async fn serve(fake: &Fake, ready: bool) -> (SocketAddr, DropGuard) {
+/// Serves this cluster until the guard is dropped. The health service reports `ready`.
+pub async fn serve(fake: &FakeCluster, ready: bool) -> (SocketAddr, DropGuard) {
     serve_with(fake, ready, Options::default()).await
 }
 
-/// The same by these settings.
-pub async fn serve_with(fake: &Fake, ready: bool, options: Options) -> (SocketAddr, DropGuard) {
-    serve_to(fake, ready, options, None).await
+/// Like [`serve`], with custom settings.
+pub async fn serve_with(fake: &FakeCluster, ready: bool, options: Options) -> (SocketAddr, DropGuard) {
+    serve_with_tokens(fake, ready, options, None).await
 }
 
-/// The same for callers with these tokens.
-pub async fn serve_to(fake: &Fake, ready: bool, options: Options, tokens: Option<Tokens>) -> (SocketAddr, DropGuard) {
+/// Like [`serve_with`], with a JWT validator.
+pub async fn serve_with_tokens(
+    fake: &FakeCluster,
+    ready: bool,
+    options: Options,
+    tokens: Option<TokenVerifier>,
+) -> (SocketAddr, DropGuard) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("bound");
     let Services { context, all, .. } = services(fake, options, tokens);
     let (rpcs, health) = grpc::services(&context, &all).expect("descriptors");
-    grpc::report(&health, ready).await;
-    tokio::spawn(serve_grpc(listener, Tls::clear(), rpcs, Arc::clone(&context)));
+    grpc::report_health(&health, ready).await;
+    tokio::spawn(serve_grpc(listener, Tls::plaintext(), rpcs, Arc::clone(&context)));
     (address, context.stop.clone().drop_guard())
 }

@@ -1,4 +1,4 @@
-//! Finds the `dnc` binary that tests start, and makes sure that it is what was built last.
+//! Locates the `dnc` binary under test, and verifies that it is up to date.
 
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -6,45 +6,46 @@ use std::{env, fs};
 
 use anyhow::{Context, Result, bail};
 
-/// Names a binary to be used instead, as it is.
-pub const OVERRIDE: &str = "DNC_TESTS_BINARY";
+/// The environment variable that selects another binary, which is used without a staleness check.
+pub const BINARY_ENV_VAR: &str = "DNC_TESTS_BINARY";
 
-const BUILD: &str = "build it with: make debug, or make tools for the release profile";
+const BUILD_HINT: &str = "build it with: make debug, or make tools for the release profile";
 
-/// The `dnc` binary: that of [`OVERRIDE`], or the one beside the running executable or one folder up,
-/// where cargo puts it.
+/// Returns the path in [`BINARY_ENV_VAR`] if it is set. Otherwise looks where Cargo puts `dnc`: next to the current
+/// executable, or one directory up.
 pub fn dnc() -> Result<PathBuf> {
-    if let Some(path) = env::var_os(OVERRIDE) {
+    if let Some(path) = env::var_os(BINARY_ENV_VAR) {
         let path = PathBuf::from(path);
         if !path.is_file() {
-            bail!("{OVERRIDE} names {}, which is not a file", path.display());
+            bail!("{BINARY_ENV_VAR} names {}, which is not a file", path.display());
         }
         return Ok(path);
     }
-    let here = env::current_exe().context("find the running executable")?;
-    // Tests lie in target/<profile>/deps, binaries in target/<profile>.
-    let found = here.ancestors().skip(1).take(2).map(|folder| folder.join("dnc")).find(|path| path.is_file());
+    let current_exe = env::current_exe().context("find the running executable")?;
+    // Test executables are in target/<profile>/deps, and binaries in target/<profile>.
+    let found = current_exe.ancestors().skip(1).take(2).map(|dir| dir.join("dnc")).find(|path| path.is_file());
     let Some(path) = found else {
-        bail!("there is no dnc binary beside {}; {BUILD}", here.display());
+        bail!("there is no dnc binary beside {}; {BUILD_HINT}", current_exe.display());
     };
     if let Some(newer) = newer_source(&path)? {
-        bail!("{} is older than {}; {BUILD}", path.display(), newer.display());
+        bail!("{} is older than {}; {BUILD_HINT}", path.display(), newer.display());
     }
     Ok(path)
 }
 
-/// A source file that changed after the binary was built, by the list that cargo wrote beside it. Without that list there is nothing to compare with.
+/// Returns a source file that is newer than the binary, according to Cargo's dep-info file. Returns `None` if all are
+/// older or that file is missing.
 fn newer_source(binary: &Path) -> Result<Option<PathBuf>> {
-    let built = modified(binary)?;
-    let list = binary.with_extension("d");
-    let Ok(text) = fs::read_to_string(&list) else {
+    let built_at = modified(binary)?;
+    let dep_info = binary.with_extension("d");
+    let Ok(text) = fs::read_to_string(&dep_info) else {
         return Ok(None);
     };
-    let sources = sources_of(&text);
+    let sources = parse_dep_info(&text);
     for source in sources {
-        // A file that is gone changed too, but cargo will say that better.
-        if let Ok(changed) = modified(&source)
-            && changed > built
+        // A deleted source is also a change, but Cargo reports that better.
+        if let Ok(modified_at) = modified(&source)
+            && modified_at > built_at
         {
             return Ok(Some(source));
         }
@@ -53,15 +54,17 @@ fn newer_source(binary: &Path) -> Result<Option<PathBuf>> {
 }
 
 fn modified(path: &Path) -> Result<SystemTime> {
-    fs::metadata(path).and_then(|m| m.modified()).with_context(|| format!("read when {} changed", path.display()))
+    fs::metadata(path)
+        .and_then(|m| m.modified())
+        .with_context(|| format!("read the modification time of {}", path.display()))
 }
 
-/// The files on the right side of a make rule; spaces in names are escaped.
-fn sources_of(rule: &str) -> Vec<PathBuf> {
-    let Some((_, right)) = rule.lines().next().and_then(|line| line.split_once(": ")) else {
+/// Returns the prerequisites of a Makefile rule, in which spaces in names are escaped.
+fn parse_dep_info(rule: &str) -> Vec<PathBuf> {
+    let Some((_, prerequisites)) = rule.lines().next().and_then(|line| line.split_once(": ")) else {
         return Vec::new();
     };
-    right.replace("\\ ", "\0").split_whitespace().map(|name| PathBuf::from(name.replace('\0', " "))).collect()
+    prerequisites.replace("\\ ", "\0").split_whitespace().map(|name| PathBuf::from(name.replace('\0', " "))).collect()
 }
 
 #[cfg(test)]
@@ -70,26 +73,29 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn the_list_of_sources_is_read() {
-        assert_eq!(sources_of("/t/dnc: /w/a.rs /w/b\\ c.rs\n"), [PathBuf::from("/w/a.rs"), PathBuf::from("/w/b c.rs")]);
-        assert_eq!(sources_of(""), Vec::<PathBuf>::new());
+    fn parses_dep_info() {
+        assert_eq!(
+            parse_dep_info("/t/dnc: /w/a.rs /w/b\\ c.rs\n"),
+            [PathBuf::from("/w/a.rs"), PathBuf::from("/w/b c.rs")]
+        );
+        assert_eq!(parse_dep_info(""), Vec::<PathBuf>::new());
     }
 
     #[test]
-    fn a_binary_older_than_its_sources_is_noticed() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let [binary, list, source] = ["dnc", "dnc.d", "main.rs"].map(|f| folder.path().join(f));
+    fn detects_stale_binary() {
+        let dir = tempfile::tempdir().expect("create a temp dir");
+        let [binary, dep_info, source] = ["dnc", "dnc.d", "main.rs"].map(|f| dir.path().join(f));
         for path in [&binary, &source] {
-            fs::write(path, "").expect("written");
+            fs::write(path, "").expect("write the file");
         }
-        fs::write(&list, format!("{}: {}\n", binary.display(), source.display())).expect("written");
-        let built = modified(&binary).expect("a time");
-        let set = |at| {
-            fs::File::options().write(true).open(&source).and_then(|f| f.set_modified(at)).expect("set");
+        fs::write(&dep_info, format!("{}: {}\n", binary.display(), source.display())).expect("write the file");
+        let built_at = modified(&binary).expect("read the mtime");
+        let set_mtime = |time| {
+            fs::File::options().write(true).open(&source).and_then(|f| f.set_modified(time)).expect("set the mtime");
         };
-        set(built - Duration::from_secs(1));
-        assert_eq!(newer_source(&binary).expect("compared"), None);
-        set(built + Duration::from_secs(1));
-        assert_eq!(newer_source(&binary).expect("compared"), Some(source));
+        set_mtime(built_at - Duration::from_secs(1));
+        assert_eq!(newer_source(&binary).expect("compare mtimes"), None);
+        set_mtime(built_at + Duration::from_secs(1));
+        assert_eq!(newer_source(&binary).expect("compare mtimes"), Some(source));
     }
 }

@@ -1,4 +1,4 @@
-//! One router, spoken to directly: no retries, no other router, every answer as it came.
+//! A direct gRPC client for one router, without retries or failover, so that tests see every response as it was sent.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -20,26 +20,25 @@ use tonic::{Code, Status, Streaming};
 use crate::cluster::{Cluster, url};
 use crate::numbers::ListFile;
 
-/// How long a call may take. Imports have their own limit.
-const CALL_LIMIT: Duration = Duration::from_secs(10);
+/// The timeout of all RPCs except imports and rollbacks.
+const RPC_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long an import may take.
-const IMPORT_LIMIT: Duration = Duration::from_secs(120);
+const IMPORT_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Metadata that names the tenant of a call.
+/// The metadata key that selects the tenant.
 const TENANT_KEY: &str = "x-dnc-tenant";
 
-/// Bytes of a file in one message.
-const CHUNK: usize = 64 << 10;
+/// File bytes per import message.
+const CHUNK_BYTES: usize = 64 << 10;
 
 /// A connection to one router.
 #[derive(Clone, Debug)]
-pub struct Router {
+pub struct RouterClient {
     channel: Channel,
     authorization: Option<AsciiMetadataValue>,
 }
 
-/// A file to import: its name and its bytes, whatever they are.
+/// A file to import, which need not be a valid list.
 #[derive(Clone, Debug)]
 pub struct Upload {
     /// File name.
@@ -51,7 +50,7 @@ pub struct Upload {
 // === impl Upload ===
 
 impl Upload {
-    /// A file of these bytes.
+    /// Creates an upload from a file name and its contents.
     pub fn new(name: &str, bytes: impl Into<Vec<u8>>) -> Upload {
         Upload { name: name.into(), bytes: bytes.into() }
     }
@@ -63,27 +62,27 @@ impl From<ListFile> for Upload {
     }
 }
 
-// === impl Router ===
+// === impl RouterClient ===
 
-impl Router {
+impl RouterClient {
     /// Connects to a router.
-    pub async fn connect(address: SocketAddr) -> Result<Router> {
+    pub async fn connect(address: SocketAddr) -> Result<RouterClient> {
         let channel = Endpoint::from_shared(url(address))?
             .connect_timeout(Duration::from_secs(5))
             .connect()
             .await
             .with_context(|| format!("connect to the router at {address}"))?;
-        Ok(Router { channel, authorization: None })
+        Ok(RouterClient { channel, authorization: None })
     }
 
-    /// Calls on this connection with an API key.
-    pub(crate) fn with_key(channel: Channel, key: &str) -> Result<Router> {
-        Ok(Router { channel, authorization: Some(format!("Bearer {key}").parse()?) })
+    /// Wraps a channel, and sends the API key with every call.
+    pub(crate) fn with_key(channel: Channel, key: &str) -> Result<RouterClient> {
+        Ok(RouterClient { channel, authorization: Some(format!("Bearer {key}").parse()?) })
     }
 
     fn request<T>(&self, message: T) -> tonic::Request<T> {
         let mut request = tonic::Request::new(message);
-        request.set_timeout(CALL_LIMIT);
+        request.set_timeout(RPC_TIMEOUT);
         if let Some(value) = &self.authorization {
             request.metadata_mut().insert("authorization", value.clone());
         }
@@ -92,24 +91,24 @@ impl Router {
 
     fn request_for<T>(&self, tenant: &str, message: T) -> Result<tonic::Request<T>, Status> {
         let mut request = self.request(message);
-        let tenant = tenant.parse().map_err(|_| Status::invalid_argument("a tenant's name is plain text"))?;
+        let tenant = tenant.parse().map_err(|_| Status::invalid_argument("the tenant name is not valid metadata"))?;
         request.metadata_mut().insert(TENANT_KEY, tenant);
         Ok(request)
     }
 
-    /// The connection, for other services.
+    /// The underlying channel, for clients of other gRPC services.
     pub fn channel(&self) -> Channel {
         self.channel.clone()
     }
 
-    /// Checks what may or may not be a number.
+    /// Checks a string, which need not be a valid phone number.
     pub async fn check_text(&self, phone_number: &str) -> Result<v1::CheckResponse, Status> {
         let request = v1::CheckRequest { phone_number: phone_number.into(), ..v1::CheckRequest::default() };
         let mut client = CheckServiceClient::new(self.channel());
         Ok(client.check(self.request(request)).await?.into_inner())
     }
 
-    /// Checks for a tenant.
+    /// Sends a check on behalf of a tenant.
     pub async fn check_for(&self, tenant: &str, request: v1::CheckRequest) -> Result<v1::CheckResponse, Status> {
         Ok(CheckServiceClient::new(self.channel()).check(self.request_for(tenant, request)?).await?.into_inner())
     }
@@ -118,21 +117,25 @@ impl Router {
     pub async fn check(&self, number: PhoneNumber) -> Result<Verdict> {
         let response = self.check_text(&number.to_string()).await?;
         if response.phone_number != number.to_string() {
-            bail!("the answer is about another number");
+            bail!("the response is for a different number");
         }
         verdict(&response)
     }
 
-    /// Checks several of what may or may not be numbers.
-    pub async fn bulk(&self, phone_numbers: &[String]) -> Result<v1::BulkCheckResponse, Status> {
-        self.bulk_for(DEFAULT_TENANT, phone_numbers).await
+    /// Checks several strings, which need not be valid phone numbers, in one request.
+    pub async fn bulk_check(&self, phone_numbers: &[String]) -> Result<v1::BulkCheckResponse, Status> {
+        self.bulk_check_for(DEFAULT_TENANT, phone_numbers).await
     }
 
-    /// The same for a tenant.
-    pub async fn bulk_for(&self, tenant: &str, phone_numbers: &[String]) -> Result<v1::BulkCheckResponse, Status> {
-        let item = |(at, phone_number): (usize, &String)| v1::BulkItem {
+    /// Like [`Self::bulk_check`], on behalf of a tenant.
+    pub async fn bulk_check_for(
+        &self,
+        tenant: &str,
+        phone_numbers: &[String],
+    ) -> Result<v1::BulkCheckResponse, Status> {
+        let item = |(index, phone_number): (usize, &String)| v1::BulkItem {
             phone_number: phone_number.clone(),
-            correlation_id: at.to_string(),
+            correlation_id: index.to_string(),
         };
         let items = phone_numbers.iter().enumerate().map(item).collect();
         let request = v1::BulkCheckRequest { items, ..v1::BulkCheckRequest::default() };
@@ -140,7 +143,7 @@ impl Router {
         Ok(client.bulk_check(self.request_for(tenant, request)?).await?.into_inner())
     }
 
-    /// Suppresses a number in a live registry; `internal` if the name is empty.
+    /// Adds a suppression to an opt-out registry. An empty `registry` means `internal`.
     pub async fn suppress(&self, phone_number: &str, registry: &str) -> Result<v1::AddSuppressionResponse, Status> {
         let request = v1::AddSuppressionRequest {
             phone_number: phone_number.into(),
@@ -153,8 +156,12 @@ impl Router {
         Ok(client.add_suppression(self.request(request)).await?.into_inner())
     }
 
-    /// Releases all suppressions of a number; `internal` if the name is empty.
-    pub async fn release(&self, phone_number: &str, registry: &str) -> Result<v1::RemoveSuppressionResponse, Status> {
+    /// Removes all suppressions of a number. An empty `registry` means `internal`.
+    pub async fn remove_suppression(
+        &self,
+        phone_number: &str,
+        registry: &str,
+    ) -> Result<v1::RemoveSuppressionResponse, Status> {
         let request = v1::RemoveSuppressionRequest {
             phone_number: phone_number.into(),
             registry: registry.into(),
@@ -166,7 +173,7 @@ impl Router {
         Ok(client.remove_suppression(self.request(request)).await?.into_inner())
     }
 
-    /// Adds a tenant that needs no registry to cover its numbers; one that exists already is as good.
+    /// Creates a tenant with no required registries. Succeeds if the tenant already exists.
     pub async fn create_tenant(&self, name: &str) -> Result<(), Status> {
         let request = v1::CreateTenantRequest { name: name.into(), ..v1::CreateTenantRequest::default() };
         match TenantServiceClient::new(self.channel()).create_tenant(self.request(request)).await {
@@ -175,7 +182,7 @@ impl Router {
         }
     }
 
-    /// All registries.
+    /// Lists all registries.
     pub async fn registries(&self) -> Result<v1::ListRegistriesResponse, Status> {
         let mut client = RegistryServiceClient::new(self.channel());
         Ok(client.list_registries(self.request(v1::ListRegistriesRequest {})).await?.into_inner())
@@ -193,36 +200,37 @@ impl Router {
         Ok(client.create_registry(self.request(request)).await?.into_inner())
     }
 
-    /// Makes the version before the active one of a registry active again.
+    /// Reactivates a registry's previous version.
     pub async fn rollback(&self, registry: &str) -> Result<v1::ActivateVersionResponse, Status> {
         let request = v1::RollbackRegistryRequest { registry: registry.into(), from: 0 };
         let mut request = self.request(request);
-        request.set_timeout(IMPORT_LIMIT);
+        request.set_timeout(IMPORT_TIMEOUT);
         let mut client = VersionServiceClient::new(self.channel());
         Ok(client.rollback_registry(request).await?.into_inner())
     }
 
-    /// Imports files into a registry; what they do not declare themselves is taken from the header.
+    /// Imports files into a registry. The header supplies any metadata that the files do not declare.
     pub async fn import(&self, header: v1::ImportHeader, files: &[Upload]) -> Result<v1::ImportResult, Status> {
         self.import_parts(parts(header, files)).await
     }
 
-    /// Sends the parts of an import as they are, in any order.
+    /// Sends the parts of an import exactly as given, even if their order is invalid.
     pub async fn import_parts(&self, parts: Vec<v1::import_request::Part>) -> Result<v1::ImportResult, Status> {
-        result_of(self.begin_import(parts).await?).await
+        import_result(self.start_import(parts).await?).await
     }
 
-    /// Begins an import, and comes back as soon as it has reached a phase; see [`result_of`] for its end.
-    pub async fn import_reaching(
+    /// Starts an import, and returns its event stream once it has reached `phase`. Pass the stream to [`import_result`]
+    /// to wait for completion.
+    pub async fn import_until_phase(
         &self,
         header: v1::ImportHeader,
         files: &[Upload],
         phase: v1::ImportPhase,
     ) -> Result<Streaming<v1::ImportEvent>, Status> {
-        let mut events = self.begin_import(parts(header, files)).await?;
+        let mut events = self.start_import(parts(header, files)).await?;
         while let Some(event) = events.message().await? {
             match event.event {
-                Some(v1::import_event::Event::Progress(now)) if now.phase() >= phase => return Ok(events),
+                Some(v1::import_event::Event::Progress(progress)) if progress.phase() >= phase => return Ok(events),
                 Some(v1::import_event::Event::Result(_)) => break,
                 Some(v1::import_event::Event::Progress(_)) | None => {}
             }
@@ -230,17 +238,17 @@ impl Router {
         Err(Status::internal("the import ended before it reached the phase"))
     }
 
-    async fn begin_import(&self, parts: Vec<v1::import_request::Part>) -> Result<Streaming<v1::ImportEvent>, Status> {
+    async fn start_import(&self, parts: Vec<v1::import_request::Part>) -> Result<Streaming<v1::ImportEvent>, Status> {
         let requests = parts.into_iter().map(|part| v1::ImportRequest { part: Some(part) });
         let mut request = self.request(tokio_stream::iter(requests.collect::<Vec<_>>()));
-        request.set_timeout(IMPORT_LIMIT);
+        request.set_timeout(IMPORT_TIMEOUT);
         let mut client = RegistryServiceClient::new(self.channel());
         Ok(client.import(request).await?.into_inner())
     }
 }
 
-/// The result of an import that was begun.
-pub async fn result_of(mut events: Streaming<v1::ImportEvent>) -> Result<v1::ImportResult, Status> {
+/// Waits for the result of an import in progress.
+pub async fn import_result(mut events: Streaming<v1::ImportEvent>) -> Result<v1::ImportResult, Status> {
     while let Some(event) = events.message().await? {
         if let Some(v1::import_event::Event::Result(result)) = event.event {
             return Ok(result);
@@ -249,18 +257,18 @@ pub async fn result_of(mut events: Streaming<v1::ImportEvent>) -> Result<v1::Imp
     Err(Status::internal("the import ended without a result"))
 }
 
-/// The parts of an import in their order.
+/// Builds the messages of an import: the header, then each file's name and chunks.
 pub fn parts(header: v1::ImportHeader, files: &[Upload]) -> Vec<v1::import_request::Part> {
     use v1::import_request::Part;
     let mut parts = vec![Part::Header(header)];
     for file in files {
         parts.push(Part::File(v1::ImportFile { name: file.name.clone() }));
-        parts.extend(file.bytes.chunks(CHUNK).map(|chunk| Part::Chunk(chunk.to_vec().into())));
+        parts.extend(file.bytes.chunks(CHUNK_BYTES).map(|chunk| Part::Chunk(chunk.to_vec().into())));
     }
     parts
 }
 
-/// The verdict of an answer; an error if there is none.
+/// Extracts the verdict from a response. Fails if it is missing or inconsistent with `may_call`.
 pub fn verdict(response: &v1::CheckResponse) -> Result<Verdict> {
     if let Some(error) = &response.error {
         bail!("{}: {}", error.code, error.message);
@@ -277,7 +285,7 @@ pub fn verdict(response: &v1::CheckResponse) -> Result<Verdict> {
             v1::UnknownCause::NoConsent => Cause::NoConsent,
             v1::UnknownCause::Unspecified => bail!("UNKNOWN without a cause"),
         }),
-        v1::Verdict::Unspecified => bail!("an answer without a verdict"),
+        v1::Verdict::Unspecified => bail!("the response has no verdict"),
     };
     if response.may_call != (verdict == Verdict::Clear) {
         bail!("may_call is {} for {verdict:?}", response.may_call);
@@ -285,28 +293,28 @@ pub fn verdict(response: &v1::CheckResponse) -> Result<Verdict> {
     Ok(verdict)
 }
 
-/// The header of an import into a registry.
-pub fn into_registry(registry: &str) -> v1::ImportHeader {
+/// Returns the default header for an import into `registry`.
+pub fn import_header(registry: &str) -> v1::ImportHeader {
     v1::ImportHeader { registry: registry.into(), ..v1::ImportHeader::default() }
 }
 
-/// The same, for lists that replace others on purpose, whatever speaks against it.
-pub fn replacing(registry: &str) -> v1::ImportHeader {
-    v1::ImportHeader { force: true, ..into_registry(registry) }
+/// Like [`import_header`], but activates the list even if it fails a safety check.
+pub fn forced_import_header(registry: &str) -> v1::ImportHeader {
+    v1::ImportHeader { force: true, ..import_header(registry) }
 }
 
 // === impl Cluster ===
 
 impl Cluster {
-    /// A connection to one of the routers.
-    pub async fn router(&self, index: usize) -> Result<Router> {
-        self.contacts()[index].connect().await
+    /// Connects to the router with this index.
+    pub async fn router(&self, index: usize) -> Result<RouterClient> {
+        self.router_endpoints()[index].connect().await
     }
 
     /// Imports list files into the federal registry through the first router.
     pub async fn import(&self, files: &[ListFile]) -> Result<v1::ImportResult> {
         let files: Vec<Upload> = files.iter().cloned().map(Upload::from).collect();
         let router = self.router(0).await?;
-        router.import(replacing("federal"), &files).await.context("import the sample lists")
+        router.import(forced_import_header("federal"), &files).await.context("import the sample lists")
     }
 }

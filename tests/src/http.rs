@@ -1,4 +1,4 @@
-//! A small HTTP client for tests: one connection for each request, a deadline for all of it.
+//! A small HTTP client for tests. Each request uses a new connection and has an overall timeout.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -13,10 +13,10 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
-/// How long a request may take: an import or a restore takes longest.
-const LIMIT: Duration = Duration::from_secs(60);
+/// Long enough for the slowest requests, which are imports and restores.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What a server answered.
+/// A fully buffered HTTP response.
 #[derive(Clone, Debug)]
 pub struct Response {
     /// The status code.
@@ -27,18 +27,18 @@ pub struct Response {
     pub body: Bytes,
 }
 
-/// Gets a path.
+/// Sends a GET request.
 pub async fn get(server: SocketAddr, path: &str) -> Result<Response> {
     send(server, "GET", path, &[], Bytes::new()).await
 }
 
-/// Gets a path of a server that is held against the CA of a file.
-pub async fn get_secured(server: SocketAddr, ca: &Path, path: &str) -> Result<Response> {
-    let asked = async {
+/// Sends a GET request over TLS, verifying the server against the CA file `ca`.
+pub async fn get_tls(server: SocketAddr, ca: &Path, path: &str) -> Result<Response> {
+    let request = async {
         let stream = CaFile::new(ca).connect(&server.to_string(), Protocol::Http).await.context("connect")?;
         exchange(stream, server, "GET", path, &[], Bytes::new()).await
     };
-    tokio::time::timeout(LIMIT, asked).await?.with_context(|| format!("GET {path} at {server}"))
+    tokio::time::timeout(REQUEST_TIMEOUT, request).await?.with_context(|| format!("GET {path} at {server}"))
 }
 
 /// Posts JSON.
@@ -47,7 +47,7 @@ pub async fn post(server: SocketAddr, path: &str, body: &serde_json::Value) -> R
     send(server, "POST", path, &headers, body.to_string()).await
 }
 
-/// Sends any request.
+/// Sends a request with any method, headers and body.
 pub async fn send(
     server: SocketAddr,
     method: &str,
@@ -56,13 +56,13 @@ pub async fn send(
     body: impl Into<Bytes>,
 ) -> Result<Response> {
     let body = body.into();
-    let asked = async {
+    let request = async {
         let stream = TcpStream::connect(server).await.context("connect")?;
         exchange(stream, server, method, path, headers, body).await
     };
-    tokio::time::timeout(LIMIT, asked)
+    tokio::time::timeout(REQUEST_TIMEOUT, request)
         .await
-        .with_context(|| format!("no answer to {method} {path} within {LIMIT:?}"))?
+        .with_context(|| format!("no response to {method} {path} within {REQUEST_TIMEOUT:?}"))?
         .with_context(|| format!("{method} {path} at {server}"))
 }
 
@@ -75,17 +75,17 @@ async fn exchange(
     body: Bytes,
 ) -> Result<Response> {
     let (mut sender, connection) =
-        hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.context("begin to speak HTTP")?;
+        hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.context("perform the HTTP handshake")?;
     let connection = tokio::spawn(connection);
     let mut request = hyper::Request::builder().method(method).uri(path).header("host", server.to_string());
     for (name, value) in headers {
         request = request.header(*name, *value);
     }
-    let request = request.body(Full::new(body)).context("make the request")?;
-    let answer = sender.send_request(request).await.context("send the request")?;
-    let status = answer.status().as_u16();
-    let headers = answer.headers().clone();
-    let body = answer.into_body().collect().await.context("read the answer")?.to_bytes();
+    let request = request.body(Full::new(body)).context("build the request")?;
+    let response = sender.send_request(request).await.context("send the request")?;
+    let status = response.status().as_u16();
+    let headers = response.headers().clone();
+    let body = response.into_body().collect().await.context("read the response")?.to_bytes();
     connection.abort();
     Ok(Response { status, headers, body })
 }
@@ -101,10 +101,10 @@ impl Response {
     /// The body as JSON.
     pub fn json(&self) -> Result<serde_json::Value> {
         serde_json::from_slice(&self.body)
-            .with_context(|| format!("answer {} is not JSON: {}", self.status, self.text()))
+            .with_context(|| format!("the response with status {} is not JSON: {}", self.status, self.text()))
     }
 
-    /// A header's value; empty if it is not there.
+    /// Returns a header's value, or an empty string if it is missing.
     pub fn header(&self, name: &str) -> &str {
         self.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
     }

@@ -1,9 +1,8 @@
-//! The test kit: starts real clusters, does them harm, writes down what callers saw, and judges it.
+//! The test harness: starts real clusters, injects faults, records what clients observe, and validates that history.
 //!
-//! Nothing of the product is stood in for: a [`cluster::Cluster`] is processes of the `dnc` binary on
-//! loopback, [`workload`] speaks to them as any caller does, and [`history::check`] decides
-//! afterwards whether the promises were kept. The tests themselves are in `tests/`; the chaos
-//! program uses the same kit. Start at [`cluster::Cluster::start`].
+//! Nothing is mocked. A [`cluster::Cluster`] consists of `dnc` processes on loopback, [`workload`] calls them like any
+//! other client, and [`history::check`] verifies the consistency guarantees afterward. The tests themselves are in
+//! `tests/`, and the chaos suite uses the same harness. Start at [`cluster::Cluster::start`].
 
 pub mod binary;
 pub mod cluster;

@@ -1,63 +1,63 @@
-//! Made-up numbers with a known truth, and the list files that make it so.
+//! Fictional phone numbers with known verdicts, and the list files that produce those verdicts.
 //!
-//! All of them are 555-0100 to 555-0199, which nobody has. The blocks of the area codes fall into
-//! different shards, so a workload over them reaches every shard.
+//! All numbers are in the unassigned range 555-0100 to 555-0199. The area codes hash to different shards, so a workload
+//! over these numbers reaches every shard.
 
 use std::collections::BTreeSet;
 
 use dnc_core::area::Area;
 use dnc_core::number::PhoneNumber;
-use dnc_core::place::Place;
+use dnc_core::place::Jurisdiction;
 use jiff::civil::Date;
 
-use crate::history::World;
+use crate::history::GroundTruth;
 
-/// Area codes that the sample lists cover, but for those of other countries: see [`covered`].
+/// The area codes that the sample lists cover, except for those outside the US: see [`covered`].
 pub const COVERED: std::ops::Range<u16> = 212..279;
 
 /// Area codes that no list covers.
 pub const UNCOVERED: std::ops::Range<u16> = 901..906;
 
-/// What each line number of a covered area is for.
-const LISTED: std::ops::Range<u16> = 100..130;
-const CLEAR: std::ops::Range<u16> = 130..150;
-const OWN: std::ops::Range<u16> = 150..180;
+/// The line numbers (last 4 digits) of each group in a covered area code.
+const LISTED_LINES: std::ops::Range<u16> = 100..130;
+const CLEAR_LINES: std::ops::Range<u16> = 130..150;
+const WRITABLE_LINES: std::ops::Range<u16> = 150..180;
 
-/// Numbers by what is true of them.
+/// Test numbers, grouped by their expected verdict.
 #[derive(Clone, Debug)]
-pub struct Numbers {
+pub struct TestNumbers {
     /// On the sample lists.
     pub listed: Vec<PhoneNumber>,
-    /// Covered, not listed; nobody suppresses them.
+    /// Covered, not listed, and never suppressed.
     pub clear: Vec<PhoneNumber>,
-    /// Not covered; nobody suppresses them.
+    /// Not covered by any list, and never suppressed.
     pub uncovered: Vec<PhoneNumber>,
-    /// Covered, not listed; each client suppresses and releases its own.
-    pub own: Vec<Vec<PhoneNumber>>,
+    /// Covered and not listed. Each client adds and removes suppressions only in its own pool.
+    pub writable: Vec<Vec<PhoneNumber>>,
 }
 
 /// One list file.
 #[derive(Clone, Debug)]
 pub struct ListFile {
-    /// Its name, in the shape of the federal registry's downloads: date, area code, any word.
+    /// The file name, in the format of federal registry downloads: date, area code and an arbitrary suffix.
     pub name: String,
-    /// Its content.
+    /// The file's contents.
     pub text: String,
 }
 
-/// The area codes that the sample lists cover. A list of the United States speaks for no others.
+/// The area codes that the sample lists cover. A US list cannot cover the area codes of other countries.
 pub fn covered() -> impl Iterator<Item = u16> + Clone {
-    let country: Place = "US".parse().expect("a country");
+    let country: Jurisdiction = "US".parse().expect("valid country code");
     COVERED.filter(move |area_code| !country.excludes(Area::nanp(*area_code).expect("three digits")))
 }
 
-/// A made-up number: the area code's 555 exchange and a line from 0100 to 0199.
+/// Returns a fictional number in the 555 exchange. Panics unless `line` is between 100 and 199.
 pub fn number(area_code: u16, line: u16) -> PhoneNumber {
-    assert!((100..200).contains(&line), "only these lines are made up");
-    PhoneNumber::parse(&format!("{area_code}555{line:04}")).expect("a number of the plan")
+    assert!((100..200).contains(&line), "only lines 0100 to 0199 are fictional");
+    PhoneNumber::parse(&format!("{area_code}555{line:04}")).expect("valid NANP number")
 }
 
-/// Today, by the clock that judges how old a list is.
+/// Today's date in UTC, which is how the age of a list is measured.
 pub fn today() -> Date {
     jiff::Timestamp::now().to_zoned(jiff::tz::TimeZone::UTC).date()
 }
@@ -72,45 +72,45 @@ pub fn list_file(date: Date, area_code: u16, numbers: &[PhoneNumber]) -> ListFil
     ListFile { name: format!("{}-{}-{}_{area_code}_SAMPLE.txt", date.year(), date.month(), date.day()), text }
 }
 
-// === impl Numbers ===
+// === impl TestNumbers ===
 
-impl Numbers {
-    /// All made-up numbers, with a pool for each of so many clients.
-    pub fn for_clients(clients: usize) -> Numbers {
-        let all = |lines: std::ops::Range<u16>| -> Vec<PhoneNumber> {
-            // Line by line, so that neighbours in the list are in different shards.
+impl TestNumbers {
+    /// Returns all test numbers, with one writable pool per client.
+    pub fn for_clients(clients: usize) -> TestNumbers {
+        let in_covered_areas = |lines: std::ops::Range<u16>| -> Vec<PhoneNumber> {
+            // Order by line number first, so that adjacent entries are in different shards.
             lines.flat_map(|line| covered().map(move |area_code| number(area_code, line))).collect()
         };
-        let own = all(OWN);
-        Numbers {
-            listed: all(LISTED),
-            clear: all(CLEAR),
-            uncovered: UNCOVERED.flat_map(|area_code| CLEAR.map(move |line| number(area_code, line))).collect(),
-            own: own.chunks(own.len().div_ceil(clients.max(1))).map(<[PhoneNumber]>::to_vec).collect(),
+        let writable = in_covered_areas(WRITABLE_LINES);
+        TestNumbers {
+            listed: in_covered_areas(LISTED_LINES),
+            clear: in_covered_areas(CLEAR_LINES),
+            uncovered: UNCOVERED.flat_map(|area_code| CLEAR_LINES.map(move |line| number(area_code, line))).collect(),
+            writable: writable.chunks(writable.len().div_ceil(clients.max(1))).map(<[PhoneNumber]>::to_vec).collect(),
         }
     }
 
-    /// The list files of today that make them true, one for each covered area code.
+    /// Returns the sample lists, dated today, with one file per covered area code.
     pub fn list_files(&self) -> Vec<ListFile> {
         covered()
             .map(|area_code| {
-                let numbers: Vec<PhoneNumber> = LISTED.map(|line| number(area_code, line)).collect();
+                let numbers: Vec<PhoneNumber> = LISTED_LINES.map(|line| number(area_code, line)).collect();
                 list_file(today(), area_code, &numbers)
             })
             .collect()
     }
 
-    /// The truth once the list files are loaded.
-    pub fn world(&self) -> World {
-        World {
+    /// Returns the listed numbers and covered area codes after the sample lists are imported.
+    pub fn ground_truth(&self) -> GroundTruth {
+        GroundTruth {
             listed: self.listed.iter().copied().collect(),
             covered: covered().map(|area_code| Area::nanp(area_code).expect("three digits")).collect(),
         }
     }
 
-    /// Every number that some client may suppress.
-    pub fn all_own(&self) -> BTreeSet<PhoneNumber> {
-        self.own.iter().flatten().copied().collect()
+    /// Returns every number that any client may suppress.
+    pub fn all_writable(&self) -> BTreeSet<PhoneNumber> {
+        self.writable.iter().flatten().copied().collect()
     }
 }
 
@@ -119,21 +119,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_number_is_true_in_one_way_only() {
-        let numbers = Numbers::for_clients(4);
-        assert_eq!(numbers.own.len(), 4);
+    fn groups_are_disjoint_and_match_coverage() {
+        let numbers = TestNumbers::for_clients(4);
+        assert_eq!(numbers.writable.len(), 4);
         let mut seen = BTreeSet::new();
-        let own = numbers.own.iter().flatten();
-        for number in numbers.listed.iter().chain(&numbers.clear).chain(&numbers.uncovered).chain(own) {
-            assert!(seen.insert(*number), "{number} twice");
+        let writable = numbers.writable.iter().flatten();
+        for number in numbers.listed.iter().chain(&numbers.clear).chain(&numbers.uncovered).chain(writable) {
+            assert!(seen.insert(*number), "{number} appears twice");
         }
-        let world = numbers.world();
-        assert!(numbers.clear.iter().all(|n| world.covered.contains(&n.area())));
-        assert!(numbers.uncovered.iter().all(|n| !world.covered.contains(&n.area())));
+        let truth = numbers.ground_truth();
+        assert!(numbers.clear.iter().all(|n| truth.covered.contains(&n.area())));
+        assert!(numbers.uncovered.iter().all(|n| !truth.covered.contains(&n.area())));
     }
 
     #[test]
-    fn a_list_file_is_named_and_written_as_the_field_does() {
+    fn list_file_uses_federal_name_and_format() {
         let date = Date::constant(2026, 9, 5);
         let file = list_file(date, 212, &[number(212, 100), number(212, 101)]);
         assert_eq!(file.name, "2026-9-5_212_SAMPLE.txt");
@@ -141,9 +141,9 @@ mod tests {
     }
 
     #[test]
-    fn the_numbers_reach_every_one_of_sixteen_shards() {
+    fn numbers_span_all_16_shards() {
         let shards: BTreeSet<u32> =
-            Numbers::for_clients(4).clear.iter().map(|number| number.block().shard(16)).collect();
+            TestNumbers::for_clients(4).clear.iter().map(|number| number.block().shard(16)).collect();
         assert_eq!(shards.len(), 16);
     }
 }

@@ -10,7 +10,7 @@ use std::sync::Mutex;
 use anyhow::{Context, Result};
 
 const PORTS: Range<u16> = 12_000..32_000;
-const BLOCK: u16 = 100;
+const BLOCK_SIZE: u16 = 100;
 
 static ALLOCATOR: Mutex<Allocator> = Mutex::new(Allocator::NEW);
 
@@ -33,14 +33,15 @@ impl Allocator {
             if let Some(listener) = self.unused.find_map(bind) {
                 return Ok(listener.local_addr()?);
             }
-            // Each program starts at another block, so that stray clients of an earlier test rarely reach a later one.
-            let blocks = PORTS.step_by(BLOCK.into());
+            // Each program starts at a different block, so that stray clients of an earlier test rarely reach a later
+            // one.
+            let blocks = PORTS.step_by(BLOCK_SIZE.into());
             let count = blocks.len();
             let mut blocks = blocks.cycle().skip(std::process::id() as usize % count).take(count);
             let reservation = blocks.find_map(bind).with_context(|| format!("no free ports in {PORTS:?}"))?;
             let first = reservation.local_addr()?.port();
             self.reservations.push(reservation);
-            self.unused = first + 1..first + BLOCK;
+            self.unused = first + 1..first + BLOCK_SIZE;
         }
     }
 }
@@ -54,7 +55,7 @@ mod tests {
     #[test]
     fn two_programs_never_get_the_same_port_and_each_port_can_be_bound() {
         let mut programs = [Allocator::NEW; 2];
-        let ports: BTreeSet<_> = (0..300).map(|at| programs[at % 2].next().unwrap()).collect();
+        let ports: BTreeSet<_> = (0..300).map(|index| programs[index % 2].next().unwrap()).collect();
         assert_eq!(ports.len(), 300);
         ports.iter().for_each(|port| drop(TcpListener::bind(port).expect("still free")));
     }

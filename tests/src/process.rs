@@ -1,4 +1,4 @@
-//! One process of the product, and what may be done to it.
+//! Starts, signals and inspects one `dnc` process.
 
 use std::fs::{self, File};
 use std::net::SocketAddr;
@@ -13,13 +13,13 @@ use nix::unistd::Pid;
 use crate::http;
 use crate::wait::until;
 
-/// How many lines of its log are quoted when a process ends that should run.
-const QUOTED_LINES: usize = 15;
+/// How many log lines the error includes when a process exits unexpectedly.
+const LOG_TAIL_LINES: usize = 15;
 
-/// Names the file of CAs that a process trusts, where it is secured.
-pub const TLS_CA: &str = "DNC_TLS__CA";
+/// The environment variable with the path of a process's trusted CAs, if it uses TLS.
+pub const TLS_CA_VAR: &str = "DNC_TLS__CA";
 
-/// What a process is for.
+/// The role of a process in the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Role {
     /// A voter of the meta group.
@@ -30,69 +30,69 @@ pub enum Role {
     Router,
 }
 
-/// One process: it can be killed, paused and started again, and ends with this value.
+/// A child process that can be killed, paused and restarted. It is killed on drop.
 #[derive(Debug)]
 pub struct Process {
-    /// What it is for.
+    /// The process's role.
     pub role: Role,
-    /// Which one of its role, from 0.
+    /// The zero-based index among the processes of that role.
     pub index: usize,
-    /// Where it serves `/metrics`, `/healthz` and `/readyz`.
+    /// The HTTP address for `/metrics`, `/healthz` and `/readyz`.
     pub http: SocketAddr,
-    /// Where it speaks gRPC.
+    /// The gRPC address.
     pub grpc: SocketAddr,
-    /// Everything that it ever printed.
+    /// The file that collects stdout and stderr across restarts.
     pub log: PathBuf,
-    /// Its data folder.
-    pub data: PathBuf,
+    /// The data directory.
+    pub data_dir: PathBuf,
     binary: PathBuf,
     arguments: Vec<String>,
     log_filter: String,
-    around: Around,
+    options: ProcessOptions,
     child: Option<Child>,
 }
 
-/// What is around a process: where its packets go, and what is put into its environment.
+/// The network namespace, environment variables and CPU affinity of a process.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Around {
-    /// The network namespace that it is started in; that of this program if none is named.
+pub struct ProcessOptions {
+    /// The network namespace. `None` inherits this program's.
     pub namespace: Option<String>,
-    /// Variables, such as a library to be loaded before all others.
-    pub variables: Vec<(String, String)>,
-    /// The cores that it is bound to; those of whoever starts it if none is named.
+    /// Additional environment variables, such as `LD_PRELOAD`.
+    pub env_vars: Vec<(String, String)>,
+    /// The cores to pin the process to. If empty, it inherits its parent's affinity.
     pub cores: Vec<usize>,
 }
 
-/// What a process is made of.
+/// Everything needed to start a process.
 #[derive(Clone, Debug)]
-pub struct Launch {
-    /// What it is for.
+pub struct ProcessSpec {
+    /// The process's role.
     pub role: Role,
-    /// Which one of its role, from 0.
+    /// The zero-based index among the processes of that role.
     pub index: usize,
-    /// The program.
+    /// The executable.
     pub binary: PathBuf,
-    /// Its arguments.
+    /// The command-line arguments.
     pub arguments: Vec<String>,
-    /// Where it speaks gRPC.
+    /// The gRPC address.
     pub grpc: SocketAddr,
-    /// Where it serves HTTP.
+    /// The HTTP address.
     pub http: SocketAddr,
-    /// Its data folder.
-    pub data: PathBuf,
-    /// Where its log goes.
+    /// The data directory, which is created if it is missing.
+    pub data_dir: PathBuf,
+    /// The file that stdout and stderr are appended to.
     pub log: PathBuf,
-    /// What it logs, as `DNC_LOG` says it.
+    /// The value of `DNC_LOG`.
     pub log_filter: String,
-    /// What is around it.
-    pub around: Around,
+    /// The network namespace, environment variables and CPU affinity.
+    pub options: ProcessOptions,
 }
 
 // === impl Role ===
 
 impl Role {
-    /// Its name: also the command of the binary that it is started with.
-    pub fn word(self) -> &'static str {
+    /// The role's name, which is also the `dnc` subcommand that starts it.
+    pub fn as_str(self) -> &'static str {
         match self {
             Role::Meta => "meta",
             Role::Node => "node",
@@ -101,32 +101,33 @@ impl Role {
     }
 }
 
-// === impl Around ===
+// === impl ProcessOptions ===
 
-impl Around {
-    /// The program in its surroundings. Every program on the way there becomes the next one, so the process id is its own.
+impl ProcessOptions {
+    /// Builds the command that runs `binary` with these options. Each wrapper execs the next, so the child's PID is
+    /// that of `binary`.
     fn command(&self, binary: &Path) -> Command {
-        let variables = self.variables.iter().map(|(name, value)| format!("{name}={value}"));
-        let mut words: Vec<String> = Vec::new();
+        let env_vars = self.env_vars.iter().map(|(name, value)| format!("{name}={value}"));
+        let mut wrappers: Vec<String> = Vec::new();
         if let Some(namespace) = &self.namespace {
-            words.extend(["ip", "netns", "exec"].map(String::from));
-            words.push(namespace.clone());
+            wrappers.extend(["ip", "netns", "exec"].map(String::from));
+            wrappers.push(namespace.clone());
         }
         if !self.cores.is_empty() {
             let cores: Vec<String> = self.cores.iter().map(usize::to_string).collect();
-            words.extend(["taskset".into(), "--cpu-list".into(), cores.join(",")]);
+            wrappers.extend(["taskset".into(), "--cpu-list".into(), cores.join(",")]);
         }
-        // Set behind `ip`, so that nothing but the process itself sees them.
-        if !self.variables.is_empty() {
-            words.push("env".into());
-            words.extend(variables);
+        // `env` comes after `ip`, so that only the process itself sees the variables.
+        if !self.env_vars.is_empty() {
+            wrappers.push("env".into());
+            wrappers.extend(env_vars);
         }
-        let mut words = words.into_iter();
-        match words.next() {
+        let mut wrappers = wrappers.into_iter();
+        match wrappers.next() {
             None => Command::new(binary),
             Some(first) => {
                 let mut command = Command::new(first);
-                command.args(words).arg(binary);
+                command.args(wrappers).arg(binary);
                 command
             }
         }
@@ -136,35 +137,35 @@ impl Around {
 // === impl Process ===
 
 impl Process {
-    /// Starts a process. It need not be ready when this returns.
-    pub fn start(launch: Launch) -> Result<Process> {
+    /// Starts a process without waiting for it to be ready.
+    pub fn start(spec: ProcessSpec) -> Result<Process> {
         let mut process = Process {
-            role: launch.role,
-            index: launch.index,
-            http: launch.http,
-            grpc: launch.grpc,
-            log: launch.log,
-            data: launch.data,
-            binary: launch.binary,
-            arguments: launch.arguments,
-            log_filter: launch.log_filter,
-            around: launch.around,
+            role: spec.role,
+            index: spec.index,
+            http: spec.http,
+            grpc: spec.grpc,
+            log: spec.log,
+            data_dir: spec.data_dir,
+            binary: spec.binary,
+            arguments: spec.arguments,
+            log_filter: spec.log_filter,
+            options: spec.options,
             child: None,
         };
-        fs::create_dir_all(&process.data).with_context(|| format!("create {}", process.data.display()))?;
-        process.run()?;
+        fs::create_dir_all(&process.data_dir).with_context(|| format!("create {}", process.data_dir.display()))?;
+        process.spawn()?;
         Ok(process)
     }
 
-    /// Its name in reports, such as `node 1`.
+    /// The process's name in reports, such as `node 1`.
     pub fn name(&self) -> String {
-        format!("{} {}", self.role.word(), self.index)
+        format!("{} {}", self.role.as_str(), self.index)
     }
 
-    /// Starts it again with what it was started with; it must not be running.
-    pub fn run(&mut self) -> Result<()> {
+    /// Starts the process with its current settings. Fails if it is already running.
+    pub fn spawn(&mut self) -> Result<()> {
         if self.is_running() {
-            bail!("{} runs already", self.name());
+            bail!("{} is already running", self.name());
         }
         let log = File::options()
             .create(true)
@@ -172,7 +173,7 @@ impl Process {
             .open(&self.log)
             .with_context(|| format!("open {}", self.log.display()))?;
         let child = self
-            .around
+            .options
             .command(&self.binary)
             .args(&self.arguments)
             .env_clear()
@@ -180,7 +181,7 @@ impl Process {
             .env("NO_COLOR", "1")
             .env("DNC_LOG", &self.log_filter)
             .stdin(Stdio::null())
-            .stdout(log.try_clone().context("share the log")?)
+            .stdout(log.try_clone().context("duplicate the log file handle")?)
             .stderr(log)
             .spawn()
             .with_context(|| format!("start {}", self.binary.display()))?;
@@ -188,34 +189,34 @@ impl Process {
         Ok(())
     }
 
-    /// Changes the value of a flag that it was started with, for its next start.
+    /// Changes the value of an existing flag for the next start.
     pub fn set_flag(&mut self, flag: &str, value: &str) -> Result<()> {
-        let at = self.arguments.iter().position(|argument| argument == flag);
-        let at = at.with_context(|| format!("{} was started without {flag}", self.name()))?;
-        let given = self.arguments.get_mut(at + 1).context("every flag has a value")?;
-        *given = value.to_owned();
+        let index = self.arguments.iter().position(|argument| argument == flag);
+        let index = index.with_context(|| format!("{} was started without {flag}", self.name()))?;
+        let current = self.arguments.get_mut(index + 1).context("the flag has no value")?;
+        *current = value.to_owned();
         Ok(())
     }
 
-    /// The value of a flag that it was started with.
+    /// Returns the value of a command-line flag.
     pub fn flag(&self, flag: &str) -> Option<&str> {
-        let at = self.arguments.iter().position(|argument| argument == flag)?;
-        self.arguments.get(at + 1).map(String::as_str)
+        let index = self.arguments.iter().position(|argument| argument == flag)?;
+        self.arguments.get(index + 1).map(String::as_str)
     }
 
-    /// Gives a variable this value for its next start.
-    pub fn set_variable(&mut self, name: &str, value: &str) {
-        let variables = &mut self.around.variables;
-        variables.retain(|(known, _)| known != name);
-        variables.push((name.to_owned(), value.to_owned()));
+    /// Sets an environment variable for the next start.
+    pub fn set_env(&mut self, name: &str, value: &str) {
+        let env_vars = &mut self.options.env_vars;
+        env_vars.retain(|(existing, _)| existing != name);
+        env_vars.push((name.to_owned(), value.to_owned()));
     }
 
-    /// Has it run another program from its next start on.
+    /// Sets the binary for the next start.
     pub fn set_binary(&mut self, binary: &Path) {
         self.binary = binary.to_path_buf();
     }
 
-    /// Whether it has been started and has not ended; a paused one runs.
+    /// Whether the process has started and not exited. A paused process counts as running.
     pub fn is_running(&mut self) -> bool {
         match &mut self.child {
             Some(child) => matches!(child.try_wait(), Ok(None)),
@@ -223,12 +224,12 @@ impl Process {
         }
     }
 
-    /// Its process id, while it has one.
+    /// The process ID, or `None` after the process was stopped.
     pub fn pid(&self) -> Option<u32> {
         self.child.as_ref().map(Child::id)
     }
 
-    /// Ends it without warning, paused or not, and waits until it is gone.
+    /// Sends SIGKILL, which also works on a paused process, and waits for the exit.
     pub fn kill9(&mut self) -> Result<()> {
         if let Some(mut child) = self.child.take() {
             child.kill().with_context(|| format!("kill {}", self.name()))?;
@@ -237,23 +238,23 @@ impl Process {
         Ok(())
     }
 
-    /// Asks it to end, and waits until it has.
-    pub async fn terminate(&mut self, limit: Duration) -> Result<ExitStatus> {
-        self.ask_to_end()?;
-        self.ended(limit).await
+    /// Sends SIGTERM and waits for the exit.
+    pub async fn terminate(&mut self, timeout: Duration) -> Result<ExitStatus> {
+        self.send_sigterm()?;
+        self.wait_exit(timeout).await
     }
 
-    /// Asks it to end.
-    pub fn ask_to_end(&self) -> Result<()> {
+    /// Sends SIGTERM without waiting.
+    pub fn send_sigterm(&self) -> Result<()> {
         self.signal(Signal::SIGTERM)
     }
 
-    /// Waits until it has ended by itself.
-    pub async fn ended(&mut self, limit: Duration) -> Result<ExitStatus> {
+    /// Waits for the process to exit, without signaling it.
+    pub async fn wait_exit(&mut self, timeout: Duration) -> Result<ExitStatus> {
         let name = self.name();
-        let child = self.child.as_mut().with_context(|| format!("{name} does not run"))?;
-        let what = format!("{name} to end by itself");
-        let status = until(limit, &what, || {
+        let child = self.child.as_mut().with_context(|| format!("{name} is not running"))?;
+        let description = format!("{name} to exit");
+        let status = until(timeout, &description, || {
             let status = child.try_wait();
             async move { Ok(status?) }
         })
@@ -262,36 +263,36 @@ impl Process {
         Ok(status)
     }
 
-    /// Stops it in its tracks: its connections stay open, and nobody answers.
+    /// Sends SIGSTOP. The process's connections stay open, but it does not respond.
     pub fn pause(&self) -> Result<()> {
         self.signal(Signal::SIGSTOP)
     }
 
-    /// Lets a paused one go on.
+    /// Resumes a paused process with SIGCONT.
     pub fn resume(&self) -> Result<()> {
         self.signal(Signal::SIGCONT)
     }
 
-    /// Kills it if it runs, starts it again, and waits until it is ready.
-    pub async fn restart(&mut self, limit: Duration) -> Result<()> {
+    /// Kills the process if it is running, starts it again, and waits until it is ready.
+    pub async fn restart(&mut self, timeout: Duration) -> Result<()> {
         self.kill9()?;
-        self.run()?;
-        self.wait_ready(limit).await
+        self.spawn()?;
+        self.wait_ready(timeout).await
     }
 
-    /// Waits until it says that it is ready; an error at once if it ends instead.
-    pub async fn wait_ready(&mut self, limit: Duration) -> Result<()> {
-        let what = format!("{} to be ready", self.name());
-        let ready = until(limit, &what, || {
-            let ended = !self.is_running();
-            let asked = self.get("/readyz");
+    /// Waits until `/readyz` succeeds. Fails immediately if the process exits.
+    pub async fn wait_ready(&mut self, timeout: Duration) -> Result<()> {
+        let description = format!("{} to be ready", self.name());
+        let ready = until(timeout, &description, || {
+            let exited = !self.is_running();
+            let request = self.get("/readyz");
             async move {
-                if ended {
+                if exited {
                     return Ok(Some(false));
                 }
-                let answer = asked.await?;
-                if answer.status != 200 {
-                    bail!("/readyz says {}: {}", answer.status, answer.text());
+                let response = request.await?;
+                if response.status != 200 {
+                    bail!("/readyz returned {}: {}", response.status, response.text());
                 }
                 Ok(Some(true))
             }
@@ -299,62 +300,62 @@ impl Process {
         .await
         .with_context(|| format!("its log is {}", self.log.display()))?;
         if !ready {
-            bail!("{} ended; the end of its log:\n{}", self.name(), self.log_end());
+            bail!("{} exited; the end of its log:\n{}", self.name(), self.log_tail());
         }
         Ok(())
     }
 
-    /// Gets a path of its HTTP port: that of a router is secured if the router is.
+    /// Sends a GET request to the HTTP port. Uses TLS only for a router that has it configured.
     pub fn get(&self, path: &'static str) -> impl Future<Output = Result<http::Response>> + use<> {
-        let (http, variables) = (self.http, &self.around.variables);
-        let ca = variables.iter().find(|(name, _)| self.role == Role::Router && name == TLS_CA);
+        let (http, env_vars) = (self.http, &self.options.env_vars);
+        let ca = env_vars.iter().find(|(name, _)| self.role == Role::Router && name == TLS_CA_VAR);
         let ca = ca.map(|(_, path)| PathBuf::from(path));
         async move {
             match ca {
-                Some(ca) => http::get_secured(http, &ca, path).await,
+                Some(ca) => http::get_tls(http, &ca, path).await,
                 None => http::get(http, path).await,
             }
         }
     }
 
-    /// All that it ever printed.
+    /// Returns all output of the process, across restarts.
     pub fn log_text(&self) -> Result<String> {
         read_lossy(&self.log)
     }
 
-    /// The memory that it uses now and has used at most, in bytes, as the kernel counts it.
+    /// Returns the current and peak resident memory, in bytes.
     pub fn memory(&self) -> Result<(u64, u64)> {
-        let pid = self.pid().context("it does not run")?;
+        let pid = self.pid().context("the process is not running")?;
         let status = fs::read_to_string(format!("/proc/{pid}/status")).context("read its status")?;
         let bytes = |key: &str| -> Option<u64> {
             let line = status.lines().find(|line| line.starts_with(key))?;
             Some(line.split_whitespace().nth(1)?.parse::<u64>().ok()? * 1_024)
         };
-        let both = bytes("VmRSS:").zip(bytes("VmHWM:"));
-        both.context("read its memory from its status")
+        let current_and_peak = bytes("VmRSS:").zip(bytes("VmHWM:"));
+        current_and_peak.context("read its memory from its status")
     }
 
-    /// The time that it has kept a processor busy since it was started.
+    /// Returns the user and system CPU time since the process started.
     pub fn cpu_time(&self) -> Result<Duration> {
-        let pid = self.pid().context("it does not run")?;
+        let pid = self.pid().context("the process is not running")?;
         let stat = fs::read_to_string(format!("/proc/{pid}/stat")).context("read its statistics")?;
-        // Behind the name in parentheses, which may hold anything, come the fields from the third on.
-        let (_, fields) = stat.rsplit_once(") ").context("a name in parentheses")?;
+        // The command name in parentheses may contain any character. Field 3 is the first one after it.
+        let (_, fields) = stat.rsplit_once(") ").context("find the command name in the stat file")?;
         let ticks = fields.split_whitespace().skip(11).take(2).map(str::parse::<u64>);
-        let ticks: u64 = ticks.sum::<Result<u64, _>>().context("read its processor time")?;
-        // The kernel shows hundredths of a second to programs, whatever it counts in.
+        let ticks: u64 = ticks.sum::<Result<u64, _>>().context("parse the CPU time")?;
+        // The kernel reports ticks of 10 ms to user space, regardless of its internal tick rate.
         Ok(Duration::from_millis(ticks * 10))
     }
 
-    fn log_end(&self) -> String {
+    fn log_tail(&self) -> String {
         let text = self.log_text().unwrap_or_default();
         let lines: Vec<&str> = text.lines().collect();
-        lines[lines.len().saturating_sub(QUOTED_LINES)..].join("\n")
+        lines[lines.len().saturating_sub(LOG_TAIL_LINES)..].join("\n")
     }
 
     fn signal(&self, signal: Signal) -> Result<()> {
-        let pid = self.pid().with_context(|| format!("{} does not run", self.name()))?;
-        let pid = Pid::from_raw(i32::try_from(pid).context("a process id fits")?);
+        let pid = self.pid().with_context(|| format!("{} is not running", self.name()))?;
+        let pid = Pid::from_raw(i32::try_from(pid).context("the PID does not fit in i32")?);
         kill(pid, signal).with_context(|| format!("send {signal} to {}", self.name()))
     }
 }
@@ -375,49 +376,51 @@ fn read_lossy(path: &Path) -> Result<String> {
 mod tests {
     use super::*;
 
-    fn launch(folder: &Path, script: &str) -> Launch {
-        let nowhere = crate::ports::free().expect("a free port");
-        Launch {
+    fn shell_spec(dir: &Path, script: &str) -> ProcessSpec {
+        let unused_address = crate::ports::free().expect("a free port");
+        ProcessSpec {
             role: Role::Node,
             index: 0,
             binary: "/bin/sh".into(),
             arguments: vec!["-c".into(), script.into()],
-            grpc: nowhere,
-            http: nowhere,
-            data: folder.join("data"),
-            log: folder.join("log"),
+            grpc: unused_address,
+            http: unused_address,
+            data_dir: dir.join("data"),
+            log: dir.join("log"),
             log_filter: "info".into(),
-            around: Around::default(),
+            options: ProcessOptions::default(),
         }
     }
 
     fn state(process: &Process) -> char {
-        let pid = process.pid().expect("it runs");
-        let stat = fs::read_to_string(format!("/proc/{pid}/stat")).expect("it has a state");
-        let after_name = stat.rsplit_once(") ").expect("a name in parentheses").1;
-        after_name.chars().next().expect("a letter")
+        let pid = process.pid().expect("the process should be running");
+        let stat = fs::read_to_string(format!("/proc/{pid}/stat")).expect("read the stat file");
+        let after_name = stat.rsplit_once(") ").expect("find the command name in the stat file").1;
+        after_name.chars().next().expect("the state should follow the name")
     }
 
-    async fn wait_state(process: &Process, wanted: char) {
-        until(Duration::from_secs(5), "a state", || async { Ok((state(process) == wanted).then_some(())) })
-            .await
-            .expect("in time");
-    }
-
-    async fn wait_for_words(process: &Process, times: usize) {
-        until(Duration::from_secs(20), "the words in its log", || {
-            let text = process.log_text();
-            async move { Ok((text?.matches("begun").count() == times).then_some(())) }
+    async fn wait_state(process: &Process, expected: char) {
+        until(Duration::from_secs(5), "the expected process state", || async {
+            Ok((state(process) == expected).then_some(()))
         })
         .await
-        .expect("in time");
+        .expect("the wait should not time out");
+    }
+
+    async fn wait_for_starts(process: &Process, count: usize) {
+        until(Duration::from_secs(20), "the start marker in the log", || {
+            let text = process.log_text();
+            async move { Ok((text?.matches("begun").count() == count).then_some(())) }
+        })
+        .await
+        .expect("the wait should not time out");
     }
 
     #[tokio::test]
-    async fn a_process_is_paused_resumed_killed_and_started_again() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let mut process = Process::start(launch(folder.path(), "echo begun; exec sleep 60")).expect("started");
-        wait_for_words(&process, 1).await;
+    async fn pauses_resumes_kills_and_restarts() {
+        let dir = tempfile::tempdir().expect("create a temp dir");
+        let mut process = Process::start(shell_spec(dir.path(), "echo begun; exec sleep 60")).expect("started");
+        wait_for_starts(&process, 1).await;
         process.pause().expect("paused");
         wait_state(&process, 'T').await;
         assert!(process.is_running());
@@ -425,46 +428,46 @@ mod tests {
         process.pause().expect("paused");
         process.kill9().expect("killed while paused");
         assert!(!process.is_running());
-        process.run().expect("started again");
-        assert!(process.run().is_err(), "it runs already");
-        wait_for_words(&process, 2).await;
+        process.spawn().expect("started again");
+        assert!(process.spawn().is_err(), "a second spawn should fail");
+        wait_for_starts(&process, 2).await;
     }
 
     #[tokio::test]
-    async fn a_process_that_ends_while_it_is_waited_for_is_an_error_with_its_last_words() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let mut process = Process::start(launch(folder.path(), "echo no such luck; exit 3")).expect("started");
-        let error = process.wait_ready(Duration::from_secs(5)).await.expect_err("it ended");
+    async fn wait_ready_reports_log_tail_on_early_exit() {
+        let dir = tempfile::tempdir().expect("create a temp dir");
+        let mut process = Process::start(shell_spec(dir.path(), "echo no such luck; exit 3")).expect("started");
+        let error = process.wait_ready(Duration::from_secs(5)).await.expect_err("the process should exit");
         assert!(format!("{error:#}").contains("no such luck"), "{error:#}");
     }
 
     #[tokio::test]
-    async fn a_process_ends_when_it_is_asked_to() {
-        let folder = tempfile::tempdir().expect("a folder");
+    async fn terminate_sends_sigterm_and_returns_exit_status() {
+        let dir = tempfile::tempdir().expect("create a temp dir");
         let script = "trap 'exit 7' TERM; echo begun; while true; do sleep 0.05; done";
-        let mut process = Process::start(launch(folder.path(), script)).expect("started");
-        wait_for_words(&process, 1).await;
-        let status = process.terminate(Duration::from_secs(5)).await.expect("it ended");
+        let mut process = Process::start(shell_spec(dir.path(), script)).expect("started");
+        wait_for_starts(&process, 1).await;
+        let status = process.terminate(Duration::from_secs(5)).await.expect("the process should exit");
         assert_eq!(status.code(), Some(7));
         assert_eq!(process.pid(), None);
     }
 
     #[tokio::test]
-    async fn a_process_has_the_variables_that_it_is_started_with_and_its_own_id() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let mut launch = launch(folder.path(), "echo $$ $GREETING begun; exec sleep 60");
-        launch.around.variables = vec![("GREETING".into(), "hello there".into())];
-        let process = Process::start(launch).expect("started");
-        wait_for_words(&process, 1).await;
-        let pid = process.pid().expect("it runs");
-        assert_eq!(process.log_text().expect("a log"), format!("{pid} hello there begun\n"));
+    async fn env_wrapper_sets_variables_and_preserves_pid() {
+        let dir = tempfile::tempdir().expect("create a temp dir");
+        let mut spec = shell_spec(dir.path(), "echo $$ $GREETING begun; exec sleep 60");
+        spec.options.env_vars = vec![("GREETING".into(), "hello there".into())];
+        let process = Process::start(spec).expect("started");
+        wait_for_starts(&process, 1).await;
+        let pid = process.pid().expect("the process should be running");
+        assert_eq!(process.log_text().expect("read the log"), format!("{pid} hello there begun\n"));
     }
 
     #[test]
-    fn a_process_ends_with_its_owner() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let process = Process::start(launch(folder.path(), "exec sleep 60")).expect("started");
-        let pid = process.pid().expect("it runs");
+    fn drop_kills_process() {
+        let dir = tempfile::tempdir().expect("create a temp dir");
+        let process = Process::start(shell_spec(dir.path(), "exec sleep 60")).expect("started");
+        let pid = process.pid().expect("the process should be running");
         drop(process);
         assert!(!Path::new(&format!("/proc/{pid}")).exists());
     }

@@ -1,4 +1,4 @@
-//! Where processes send their traces in a test: all of them are taken, and kept as they came.
+//! A fake trace collector for tests, which accepts every export and stores its raw bytes.
 
 use std::convert::Infallible;
 use std::future::ready;
@@ -17,66 +17,67 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
-/// A collector of OpenTelemetry, as far as those who send to it can tell. It ends with this value.
-pub struct Traces {
+/// A fake OpenTelemetry (OTLP over gRPC) collector. It stops listening on drop.
+pub struct TraceCollector {
     address: SocketAddr,
-    taken: Arc<Mutex<Vec<u8>>>,
-    serving: JoinHandle<()>,
+    received: Arc<Mutex<Vec<u8>>>,
+    server_task: JoinHandle<()>,
 }
 
-/// The end of a call.
+/// The trailers that end a gRPC response.
 type Trailers = std::future::Ready<Option<Result<HeaderMap, Infallible>>>;
 
-// === impl Traces ===
+// === impl TraceCollector ===
 
-impl Traces {
+impl TraceCollector {
     /// Listens on loopback.
-    pub async fn start() -> Result<Traces> {
+    pub async fn start() -> Result<TraceCollector> {
         let listener = TcpListener::bind("127.0.0.1:0").await.context("listen for traces")?;
         let address = listener.local_addr()?;
-        let taken = Arc::new(Mutex::new(Vec::new()));
-        let keeps = Arc::clone(&taken);
-        let serving = tokio::spawn(async move {
+        let received = Arc::new(Mutex::new(Vec::new()));
+        let sink = Arc::clone(&received);
+        let server_task = tokio::spawn(async move {
             while let Ok((socket, _)) = listener.accept().await {
-                let keeps = Arc::clone(&keeps);
+                let sink = Arc::clone(&sink);
                 tokio::spawn(async move {
-                    let service = service_fn(move |request| take(request, Arc::clone(&keeps)));
-                    // Whoever breaks off has said what it had to say.
+                    let service = service_fn(move |request| handle_export(request, Arc::clone(&sink)));
+                    // Ignore connection errors: exports that arrived before a disconnect are already stored.
                     let _ =
                         http2::Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(socket), service).await;
                 });
             }
         });
-        Ok(Traces { address, taken, serving })
+        Ok(TraceCollector { address, received, server_task })
     }
 
-    /// What a process is told to send its traces here.
-    pub fn variable(&self) -> (String, String) {
+    /// Returns the environment variable that makes a process send its traces here.
+    pub fn env_var(&self) -> (String, String) {
         ("DNC_OTLP_ENDPOINT".into(), format!("http://{}", self.address))
     }
 
-    /// All that came so far, as it goes over the wire: texts stand in it as they are.
-    pub fn taken(&self) -> Vec<u8> {
-        self.taken.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    /// Returns the protobuf bytes received so far. Strings appear in them verbatim.
+    pub fn received(&self) -> Vec<u8> {
+        self.received.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 
-impl Drop for Traces {
+impl Drop for TraceCollector {
     fn drop(&mut self) {
-        self.serving.abort();
+        self.server_task.abort();
     }
 }
 
-/// Takes one call, whatever it is, and answers that all is well.
-async fn take(
+/// Stores the body of any gRPC request and responds with OK.
+async fn handle_export(
     request: Request<Incoming>,
-    taken: Arc<Mutex<Vec<u8>>>,
+    received: Arc<Mutex<Vec<u8>>>,
 ) -> Result<Response<WithTrailers<Full<Bytes>, Trailers>>, hyper::Error> {
     let body = request.into_body().collect().await?.to_bytes();
-    taken.lock().unwrap_or_else(PoisonError::into_inner).extend_from_slice(&body);
-    let ended = HeaderMap::from_iter([("grpc-status".parse().expect("a name"), HeaderValue::from_static("0"))]);
-    // A message of no bytes.
-    let body = Full::new(Bytes::from_static(&[0; 5])).with_trailers(ready(Some(Ok(ended))));
+    received.lock().unwrap_or_else(PoisonError::into_inner).extend_from_slice(&body);
+    let trailers =
+        HeaderMap::from_iter([("grpc-status".parse().expect("valid header name"), HeaderValue::from_static("0"))]);
+    // The 5-byte gRPC prefix of an empty message.
+    let body = Full::new(Bytes::from_static(&[0; 5])).with_trailers(ready(Some(Ok(trailers))));
     let mut response = Response::new(body);
     response.headers_mut().insert("content-type", HeaderValue::from_static("application/grpc"));
     Ok(response)

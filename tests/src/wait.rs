@@ -1,33 +1,32 @@
-//! Waiting for a condition, never for a time.
+//! Polls for a condition, so that tests need no fixed sleeps.
 
 use std::time::Duration;
 
 use anyhow::{Result, bail};
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// Between two looks.
-const PAUSE: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Asks until the answer is `Ok(Some(..))`, at most for `limit`; then the error names what was waited
-/// for and what stood in the way.
-pub async fn until<T, F, Fut>(limit: Duration, what: &str, mut ask: F) -> Result<T>
+/// Calls `poll` until it returns `Ok(Some(..))`, retrying after errors. After `timeout`, fails with `description` and
+/// the last poll's result.
+pub async fn until<T, F, Fut>(timeout: Duration, description: &str, mut poll: F) -> Result<T>
 where
     F: FnMut() -> Fut,
     Fut: Future<Output = Result<Option<T>>>,
 {
-    let deadline = Instant::now() + limit;
-    let mut last = String::from("no answer yet");
+    let deadline = Instant::now() + timeout;
+    let mut last_status = String::from("no poll has completed");
     loop {
-        match timeout_at(deadline, ask()).await {
+        match timeout_at(deadline, poll()).await {
             Ok(Ok(Some(value))) => return Ok(value),
-            Ok(Ok(None)) => last = String::from("not so yet"),
-            Ok(Err(error)) => last = format!("{error:#}"),
+            Ok(Ok(None)) => last_status = String::from("condition not met"),
+            Ok(Err(error)) => last_status = format!("{error:#}"),
             Err(_) => {}
         }
-        if Instant::now() + PAUSE >= deadline {
-            bail!("waited {limit:?} for {what}: {last}");
+        if Instant::now() + POLL_INTERVAL >= deadline {
+            bail!("waited {timeout:?} for {description}: {last_status}");
         }
-        sleep(PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -36,29 +35,29 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_value_comes_back_when_it_is_there() {
-        let mut looks = 0;
-        let value = until(Duration::from_secs(5), "three looks", || {
-            looks += 1;
-            let found = (looks == 3).then_some(looks);
-            async move { Ok(found) }
+    async fn returns_value_once_available() {
+        let mut polls = 0;
+        let value = until(Duration::from_secs(5), "three polls", || {
+            polls += 1;
+            let result = (polls == 3).then_some(polls);
+            async move { Ok(result) }
         });
-        assert_eq!(value.await.expect("in time"), 3);
+        assert_eq!(value.await.expect("the wait should succeed"), 3);
     }
 
     #[tokio::test]
-    async fn a_wait_in_vain_says_for_what_and_why() {
+    async fn timeout_reports_description_and_last_error() {
         let error = until::<(), _, _>(Duration::from_millis(120), "a miracle", || async { bail!("none today") })
             .await
-            .expect_err("nothing came");
+            .expect_err("the wait should time out");
         assert!(error.to_string().contains("for a miracle: none today"), "{error}");
     }
 
     #[tokio::test]
-    async fn a_question_that_hangs_ends_at_the_limit() {
+    async fn hanging_poll_times_out() {
         let error = until::<(), _, _>(Duration::from_millis(120), "an answer", std::future::pending)
             .await
-            .expect_err("nothing came");
+            .expect_err("the wait should time out");
         assert!(error.to_string().contains("for an answer"), "{error}");
     }
 }

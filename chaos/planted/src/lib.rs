@@ -1,65 +1,65 @@
-//! Bugs that are planted on purpose, to see whether the chaos suite finds them.
+//! Deliberate ("planted") bugs that verify that the chaos suite can detect real ones.
 //!
-//! Each [`Bug`] breaks one promise at one place of the product, which asks [`is`]. Without the feature `on`, the only way
-//! in which anything is ever released, [`is`] is `false` when compiled, the variable is not read, and nothing of a bug is
-//! in the binary. With it, one bug at most is chosen when the process starts, by the variable [`VARIABLE`].
+//! Each [`Bug`] breaks one guarantee at one point in the product, guarded by a call to [`is`]. Releases are always
+//! built without the `on` feature: [`is`] is then a constant `false`, the environment is not read, and the bugs are
+//! compiled out. With the feature, the environment variable [`ENV_VAR`] selects at most one bug per process.
 //! `chaos/src/mutants.rs` maps each bug to the scenarios that find it.
 
-/// The variable that chooses a bug, where there are any to choose from.
-pub const VARIABLE: &str = "DNC_PLANTED_BUG";
+/// The environment variable that selects a bug in builds with the `on` feature.
+pub const ENV_VAR: &str = "DNC_PLANTED_BUG";
 
-/// A bug.
+/// A deliberate defect that can be enabled in the product.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
-    /// A log entry counts as on disk before it is.
+    /// A log entry is acknowledged before it is fsynced.
     AcknowledgeBeforeSync,
-    /// What the log holds and the state does not yet is not looked at.
+    /// Reads ignore log entries that are not applied yet.
     IgnoreLogTail,
-    /// After a restart, what the log holds beyond the state is not shown to readers.
+    /// After a restart, unapplied log entries are not made visible to reads.
     TailNotRebuilt,
-    /// One replica's answer is enough.
+    /// A read accepts a single replica's response instead of a quorum.
     AnswerFromOne,
-    /// The replica with the oldest log counts.
+    /// A quorum read uses the replica with the oldest log instead of the newest.
     OldestLogCounts,
-    /// The oldest membership that any answer names says who votes.
+    /// A quorum read takes the voter set from the oldest membership in the responses.
     StaleMembership,
-    /// A check is judged by the catalog that the router has, though a replica names a newer one.
-    JudgeByOldCatalog,
-    /// An exemption lifts a listing if any replica shows it, though others know of its end.
-    AnyExemptionLifts,
-    /// A rule is acknowledged before every shard knows of it.
+    /// A router evaluates a check with its cached catalog although a replica reports a newer one.
+    EvaluateWithOldCatalog,
+    /// An exemption overrides a listing if any replica returns it, even if others know that it was revoked.
+    AnyExemptionOverrides,
+    /// A rule is acknowledged before it has reached every shard.
     RuleBeforeBarrier,
     /// A version becomes active before every shard has sealed it.
     ActivateUnsealed,
-    /// A replica answers for versions that it does not have as if they were empty.
+    /// A replica treats list versions that it does not have as empty.
     AnswerWithoutVersion,
-    /// A repeated request is carried out again.
+    /// A retried request is applied again.
     ForgetRequests,
-    /// The requests that were carried out are not known any more after a restart.
+    /// The IDs of applied requests are lost on restart, so retries are not deduplicated.
     RequestsNotReloaded,
-    /// The larger filter does not take the numbers that are added while it is being filled.
+    /// When the Bloom filter grows, the new filter misses numbers that are added while it is being filled.
     FilterMissesAdds,
-    /// The filter is empty after a restart.
+    /// The Bloom filter is empty after a restart.
     FilterNotFilled,
-    /// A node that lost its data comes back under the id that it had.
+    /// A node that lost its data rejoins with its old ID.
     ReuseNodeId,
-    /// A replica that has moved away goes on.
+    /// A replica keeps running after it has been moved to another node.
     RemovedReplicaStays,
-    /// A leader answers alone after its lease has ended.
+    /// A leader serves lease reads after its lease has expired.
     LeaseNeverEnds,
-    /// A leader answers alone though it is handing the leadership over.
+    /// A leader serves lease reads during a leadership transfer.
     LeaseAcrossHandover,
-    /// A replica that has just started votes, whatever it owes a leader from before.
+    /// A restarted replica votes without waiting out the lease that it may have granted before the restart.
     VotesTooSoon,
-    /// A strict tenant is answered before the record is replicated.
+    /// A tenant with strict auditing gets its response before the audit record is replicated.
     AnswerBeforeRecord,
-    /// No gap is named for a router that has fallen silent.
-    GapNotNamed,
-    /// Journals are trimmed before their records are in the archive.
+    /// The audit log reports no gap for a router that has stopped sending records.
+    GapNotReported,
+    /// Audit journals are trimmed before their records are archived.
     TrimBeforeArchive,
-    /// What is in the archive and still in a journal is archived again.
+    /// Records that are archived but still in a journal are archived again.
     ArchiveTwice,
-    /// A new cluster beside another one's archive serves as if it had no predecessor.
+    /// A new cluster that finds another cluster's archive serves checks as if it had no predecessor.
     PredecessorIgnored,
     /// The change log skips the last change of each page.
     ChangeLogSkips,
@@ -70,7 +70,7 @@ pub enum Bug {
 // === impl Bug ===
 
 impl Bug {
-    /// All of them.
+    /// Every bug, in declaration order.
     pub const ALL: [Bug; 27] = [
         Bug::AcknowledgeBeforeSync,
         Bug::IgnoreLogTail,
@@ -78,8 +78,8 @@ impl Bug {
         Bug::AnswerFromOne,
         Bug::OldestLogCounts,
         Bug::StaleMembership,
-        Bug::JudgeByOldCatalog,
-        Bug::AnyExemptionLifts,
+        Bug::EvaluateWithOldCatalog,
+        Bug::AnyExemptionOverrides,
         Bug::RuleBeforeBarrier,
         Bug::ActivateUnsealed,
         Bug::AnswerWithoutVersion,
@@ -93,7 +93,7 @@ impl Bug {
         Bug::LeaseAcrossHandover,
         Bug::VotesTooSoon,
         Bug::AnswerBeforeRecord,
-        Bug::GapNotNamed,
+        Bug::GapNotReported,
         Bug::TrimBeforeArchive,
         Bug::ArchiveTwice,
         Bug::PredecessorIgnored,
@@ -101,7 +101,7 @@ impl Bug {
         Bug::ZonesNotRespread,
     ];
 
-    /// What it is called in the variable and in reports.
+    /// The name used in the environment variable and in reports.
     pub const fn name(self) -> &'static str {
         match self {
             Bug::AcknowledgeBeforeSync => "acknowledge-before-sync",
@@ -110,8 +110,8 @@ impl Bug {
             Bug::AnswerFromOne => "answer-from-one",
             Bug::OldestLogCounts => "oldest-log-counts",
             Bug::StaleMembership => "stale-membership",
-            Bug::JudgeByOldCatalog => "judge-by-old-catalog",
-            Bug::AnyExemptionLifts => "any-exemption-lifts",
+            Bug::EvaluateWithOldCatalog => "judge-by-old-catalog",
+            Bug::AnyExemptionOverrides => "any-exemption-lifts",
             Bug::RuleBeforeBarrier => "rule-before-barrier",
             Bug::ActivateUnsealed => "activate-unsealed",
             Bug::AnswerWithoutVersion => "answer-without-version",
@@ -125,7 +125,7 @@ impl Bug {
             Bug::LeaseAcrossHandover => "lease-across-handover",
             Bug::VotesTooSoon => "votes-too-soon",
             Bug::AnswerBeforeRecord => "answer-before-record",
-            Bug::GapNotNamed => "gap-not-named",
+            Bug::GapNotReported => "gap-not-named",
             Bug::TrimBeforeArchive => "trim-before-archive",
             Bug::ArchiveTwice => "archive-twice",
             Bug::PredecessorIgnored => "predecessor-ignored",
@@ -134,33 +134,33 @@ impl Bug {
         }
     }
 
-    /// The one of this name.
-    pub fn named(name: &str) -> Option<Bug> {
+    /// The inverse of [`Bug::name`].
+    pub fn from_name(name: &str) -> Option<Bug> {
         Bug::ALL.into_iter().find(|bug| bug.name() == name)
     }
 }
 
-/// Whether this bug is planted in this process.
+/// Returns whether the bug is enabled in this process, which it never is without the `on` feature.
 #[cfg(not(feature = "on"))]
 #[inline(always)]
 pub const fn is(_: Bug) -> bool {
     false
 }
 
-/// Whether this bug is planted in this process.
+/// Returns whether `bug` is enabled in this process.
 #[cfg(feature = "on")]
 #[inline]
 pub fn is(bug: Bug) -> bool {
     chosen() == Some(bug)
 }
 
-/// The bug that is planted in this process. Panics if the variable names none that there is: then nothing could be shown.
+/// Returns the bug that is enabled in this process. Panics on an unknown name, because such a run would prove nothing.
 #[cfg(feature = "on")]
 pub fn chosen() -> Option<Bug> {
     static CHOSEN: std::sync::OnceLock<Option<Bug>> = std::sync::OnceLock::new();
     *CHOSEN.get_or_init(|| {
-        let name = std::env::var(VARIABLE).ok()?;
-        Some(Bug::named(&name).unwrap_or_else(|| panic!("there is no bug {name} to plant")))
+        let name = std::env::var(ENV_VAR).ok()?;
+        Some(Bug::from_name(&name).unwrap_or_else(|| panic!("there is no bug {name} to plant")))
     })
 }
 
@@ -169,15 +169,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_bug_has_a_name_of_its_own() {
+    fn bug_names_are_unique() {
         for bug in Bug::ALL {
-            assert_eq!(Bug::named(bug.name()), Some(bug));
+            assert_eq!(Bug::from_name(bug.name()), Some(bug));
         }
     }
 
     #[cfg(not(feature = "on"))]
     #[test]
-    fn without_the_feature_no_bug_can_be_chosen() {
+    fn no_bug_can_be_enabled_without_the_feature() {
         const NONE: [bool; 2] = [is(Bug::AcknowledgeBeforeSync), is(Bug::RemovedReplicaStays)];
         assert_eq!(NONE, [false; 2]);
     }

@@ -1,10 +1,10 @@
-//! Clients: they check, suppress and release, each the numbers that are its own, and check all.
+//! Simulated clients. Each one adds and removes opt-outs for its own subset of the numbers, and checks all numbers.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_core::codec;
-use dnc_core::command::{Addition, ShardCommand, ShardRefusal, ShardReply};
+use dnc_core::command::{Addition, ShardCommand, ShardRejection, ShardReply};
 use dnc_core::ids::{RegistryId, RequestId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::{Origin, Removal, Suppression};
@@ -14,118 +14,119 @@ use rand::Rng;
 use rand::seq::{IndexedRandom, IteratorRandom};
 use tokio::time::sleep;
 
-use crate::net::{CallError, Handler, Port};
+use crate::config::ROUTERS;
+use crate::net::{CallError, Endpoint, Handler};
 use crate::note;
-use crate::plan::ROUTERS;
-use crate::raft::Rt;
-use crate::router::{self, CHECK, CHECKS, Seen, WRITE, WRITES};
-use crate::world::{Dice, World, now_ms};
+use crate::raft::SimRuntime;
+use crate::router::{self, CHECK_PATH, CHECK_TIMEOUT, SimCheckResult, WRITE_PATH, WRITE_TIMEOUT};
+use crate::world::{SimRng, World, now_ms};
 
-/// The registry of the opt-outs: the second that a cluster has.
-const INTERNAL: RegistryId = RegistryId(2);
-/// What a caller waits for longer than the router does.
-const MARGIN: Duration = Duration::from_millis(200);
+/// The opt-out registry, which is the second registry of every cluster.
+const INTERNAL_REGISTRY: RegistryId = RegistryId(2);
+/// How much longer a client waits than the router's own deadline.
+const TIMEOUT_MARGIN: Duration = Duration::from_millis(200);
 
-/// Whoever calls routers.
-pub struct Caller {
-    port: Port,
-    dice: Dice,
+/// Sends requests to the routers from a client host.
+pub struct RouterClient {
+    endpoint: Endpoint,
+    rng: SimRng,
 }
 
-/// One client.
-pub struct Client {
+/// Issues random checks and writes, and reports them to the model.
+pub struct WorkloadClient {
     world: World,
-    caller: Caller,
+    routers: RouterClient,
     name: String,
     numbers: Vec<PhoneNumber>,
-    own: Vec<PhoneNumber>,
+    own_numbers: Vec<PhoneNumber>,
 }
 
-// === impl Caller ===
+// === impl RouterClient ===
 
-impl Caller {
-    /// A caller on a host of this name.
-    pub async fn open(world: &World, name: &str) -> anyhow::Result<Caller> {
-        let life = world.begin_life(name);
-        let port = Port::open(name, life, world.trace().clone()).await?;
-        let serving = port.clone();
-        let nobody: Handler = Arc::new(|_, _| Box::pin(async { Err("nobody answers here".to_owned()) }));
-        drop(Rt::spawn(async move { serving.serve(nobody).await }));
-        Ok(Caller { port, dice: world.dice(name, life) })
+impl RouterClient {
+    /// Opens a client on the current host, whose name is `name`.
+    pub async fn open(world: &World, name: &str) -> anyhow::Result<RouterClient> {
+        let boot = world.record_boot(name);
+        let endpoint = Endpoint::open(name, boot, world.trace().clone()).await?;
+        let listener = endpoint.clone();
+        let reject_all: Handler = Arc::new(|_, _| Box::pin(async { Err("a client serves no requests".to_owned()) }));
+        drop(SimRuntime::spawn(async move { listener.serve(reject_all).await }));
+        Ok(RouterClient { endpoint, rng: world.rng(name, boot) })
     }
 
-    /// Its chance.
-    pub fn dice(&self) -> &Dice {
-        &self.dice
+    /// The client's seeded random number generator.
+    pub fn rng(&self) -> &SimRng {
+        &self.rng
     }
 
-    /// Its end of the network.
-    pub fn port(&self) -> &Port {
-        &self.port
+    /// The client's network endpoint.
+    pub fn endpoint(&self) -> &Endpoint {
+        &self.endpoint
     }
 
-    /// Asks any router.
-    pub async fn ask(&self, path: &str, body: Vec<u8>, limit: Duration) -> Result<Vec<u8>, CallError> {
-        let router = self.dice.draw(|rng| rng.random_range(1..=ROUTERS));
-        self.port.call(&router::name(router), path, body, limit).await
+    /// Sends a request to a random router.
+    pub async fn call(&self, path: &str, body: Vec<u8>, timeout: Duration) -> Result<Vec<u8>, CallError> {
+        let router = self.rng.draw(|rng| rng.random_range(1..=ROUTERS));
+        self.endpoint.call(&router::host_name(router), path, body, timeout).await
     }
 
-    /// Checks numbers once.
-    pub async fn check(&self, numbers: &[PhoneNumber]) -> Option<Vec<Seen>> {
-        let answer = self.ask(CHECKS, codec::encode(&numbers), CHECK + MARGIN).await.ok()?;
-        codec::decode(&answer).ok()
+    /// Checks `numbers` without retrying. Returns `None` if the request fails.
+    pub async fn check(&self, numbers: &[PhoneNumber]) -> Option<Vec<SimCheckResult>> {
+        let response = self.call(CHECK_PATH, codec::encode(&numbers), CHECK_TIMEOUT + TIMEOUT_MARGIN).await.ok()?;
+        codec::decode(&response).ok()
     }
 }
 
-// === impl Client ===
+// === impl WorkloadClient ===
 
-impl Client {
-    /// Works until all is healed, and then ends what is under way.
+impl WorkloadClient {
+    /// Issues requests until all faults have healed, then finishes the request in flight.
     pub async fn run(world: World, ordinal: u32) -> anyhow::Result<()> {
-        let _work = world.works();
+        let _guard = world.register_client();
         let name = format!("c{ordinal}");
-        let caller = Caller::open(&world, &name).await?;
-        let numbers = world.model().numbers(world.plan());
-        let clients = world.plan().clients;
-        let own = numbers.iter().zip(0u32..).filter(|(_, i)| i % clients == ordinal % clients).map(|(n, _)| *n);
-        let client = Client { own: own.collect(), world: world.clone(), caller, name, numbers };
+        let routers = RouterClient::open(&world, &name).await?;
+        let numbers = world.model().numbers(world.config());
+        let clients = world.config().clients;
+        let own_numbers = numbers.iter().zip(0u32..).filter(|(_, i)| i % clients == ordinal % clients).map(|(n, _)| *n);
+        let client =
+            WorkloadClient { own_numbers: own_numbers.collect(), world: world.clone(), routers, name, numbers };
         while !world.is_healed() {
-            match client.caller.dice.draw(|rng| rng.random_range(0..100)) {
+            match client.routers.rng.draw(|rng| rng.random_range(0..100)) {
                 0..55 => client.check().await,
                 55..80 => client.suppress().await,
-                _ => client.release().await,
+                _ => client.remove_suppression().await,
             }
-            sleep(client.caller.dice.time(Duration::from_millis(1), world.plan().rest)).await;
+            sleep(client.routers.rng.duration(Duration::from_millis(1), world.config().max_client_pause)).await;
         }
         Ok(())
     }
 
     async fn check(&self) {
-        let asked: Vec<PhoneNumber> = self.caller.dice.draw(|rng| {
-            let many = rng.random_range(1..=self.numbers.len().min(8));
-            self.numbers.iter().copied().choose_multiple(rng, many)
+        let numbers: Vec<PhoneNumber> = self.routers.rng.draw(|rng| {
+            let count = rng.random_range(1..=self.numbers.len().min(8));
+            self.numbers.iter().copied().choose_multiple(rng, count)
         });
-        let begun = self.world.model().check_begins();
-        let answer = self.caller.check(&asked).await;
-        self.world.model().check_ends(&self.name, begun, &asked, answer.as_deref());
+        let start = self.world.model().check_started();
+        let response = self.routers.check(&numbers).await;
+        self.world.model().check_finished(&self.name, start, &numbers, response.as_deref());
     }
 
     async fn suppress(&self) {
-        let Some(number) = self.caller.dice.draw(|rng| self.own.choose(rng).copied()) else { return };
-        let id = RequestId(self.caller.dice.draw(|rng| rng.random::<u128>()));
+        let Some(number) = self.routers.rng.draw(|rng| self.own_numbers.choose(rng).copied()) else { return };
+        let id = RequestId(self.routers.rng.draw(|rng| rng.random::<u128>()));
         let suppression = Suppression::new(id, DEFAULT_TENANT_ID, Origin::Consumer, now_ms());
-        let command = ShardCommand::Suppress(Addition { number, registry: INTERNAL, suppression });
-        self.world.model().suppress_called(number, id);
+        let command = ShardCommand::Suppress(Addition { number, registry: INTERNAL_REGISTRY, suppression });
+        self.world.model().suppress_started(number, id);
         if let ShardReply::Suppressed { .. } = self.write(number, &command).await {
             self.world.model().suppress_acknowledged(&self.name, number, id);
         }
     }
 
-    async fn release(&self) {
-        let standing = self.own.iter().filter(|number| self.world.model().standing(**number).is_some());
-        let Some(number) = self.caller.dice.draw(|rng| standing.choose(rng).copied()) else { return };
-        let entries: Vec<RequestId> = self.world.model().standing(number).into_iter().flatten().collect();
-        let request = RequestId(self.caller.dice.draw(|rng| rng.random::<u128>()));
+    async fn remove_suppression(&self) {
+        let suppressed = self.own_numbers.iter().filter(|number| self.world.model().active_entries(**number).is_some());
+        let Some(number) = self.routers.rng.draw(|rng| suppressed.choose(rng).copied()) else { return };
+        let entries: Vec<RequestId> = self.world.model().active_entries(number).into_iter().flatten().collect();
+        let request = RequestId(self.routers.rng.draw(|rng| rng.random::<u128>()));
         let removal = Removal {
             request: Some(request),
             reason: String::new(),
@@ -133,33 +134,43 @@ impl Client {
             removed_ms: now_ms(),
         };
         let tenant = DEFAULT_TENANT_ID;
-        let command =
-            ShardCommand::Release { request, number, registry: INTERNAL, tenant, entries: entries.clone(), removal };
-        self.world.model().release_called(number, &entries);
-        if let ShardReply::Released { .. } = self.write(number, &command).await {
-            self.world.model().release_acknowledged(&self.name, number);
+        let command = ShardCommand::Unsuppress {
+            request,
+            number,
+            registry: INTERNAL_REGISTRY,
+            tenant,
+            entries: entries.clone(),
+            removal,
+        };
+        self.world.model().removal_started(number, &entries);
+        if let ShardReply::Unsuppressed { .. } = self.write(number, &command).await {
+            self.world.model().removal_acknowledged(&self.name, number);
         }
     }
 
-    /// Writes until it is acknowledged: what may have been done is repeated with the same id.
+    /// Retries until the shard replies. Retries reuse the request ID, because an earlier attempt may have been applied.
     async fn write(&self, number: PhoneNumber, command: &ShardCommand) -> ShardReply {
         // Encoded separately, to reuse the codec that other crates have compiled for a command.
         let body = codec::encode(&(number, codec::encode(command)));
         loop {
-            let answer = self.caller.ask(WRITES, body.clone(), WRITE + MARGIN).await;
-            match answer.map(|answer| codec::decode::<ShardReply>(&answer)) {
-                Ok(Ok(ShardReply::Refused(why @ (ShardRefusal::RequestReused | ShardRefusal::Ended)))) => {
-                    self.world.watch().broken(format!("{}: a write of a client's own is refused: {why}", self.name));
+            let response = self.routers.call(WRITE_PATH, body.clone(), WRITE_TIMEOUT + TIMEOUT_MARGIN).await;
+            match response.map(|response| codec::decode::<ShardReply>(&response)) {
+                Ok(Ok(ShardReply::Refused(
+                    rejection @ (ShardRejection::RequestReused | ShardRejection::EntryRemoved),
+                ))) => {
+                    self.world
+                        .invariants()
+                        .report_violation(format!("{}: a valid write was rejected: {rejection}", self.name));
                     return ShardReply::Done;
                 }
-                Ok(Ok(ShardReply::Refused(why))) => {
-                    note!(self.world.trace(), self.name, "a write was refused: {why}");
+                Ok(Ok(ShardReply::Refused(rejection))) => {
+                    note!(self.world.trace(), self.name, "a write was rejected: {rejection}");
                     return ShardReply::Done;
                 }
                 Ok(Ok(reply)) => return reply,
                 Ok(Err(_)) | Err(_) => {}
             }
-            sleep(self.caller.dice.time(Duration::from_millis(10), Duration::from_millis(200))).await;
+            sleep(self.routers.rng.duration(Duration::from_millis(10), Duration::from_millis(200))).await;
         }
     }
 }

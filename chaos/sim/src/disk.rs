@@ -1,7 +1,7 @@
-//! A host's disk: what is written is readable at once, and gone in a power cut unless it was synced before.
+//! A simulated disk. Writes are readable immediately, but a power cut can lose them until they are synced.
 //!
-//! All writes of a host go through one log, as in the product's RocksDB: of what was not synced, a power cut leaves a
-//! prefix, of any length.
+//! All writes of a host go through one log, as with RocksDB in production, so a power cut preserves a random prefix of
+//! the unsynced writes.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use rand::rngs::SmallRng;
 
 use crate::raft::{Entry, LogId, SnapshotMeta, Vote, position};
 
-/// A disk. Clones are the same disk; it outlives its host's lives.
+/// A shared handle to a host's disk, which survives restarts of the host.
 #[derive(Clone, Default)]
 pub struct Disk {
     inner: Arc<Mutex<Inner>>,
@@ -22,175 +22,179 @@ pub struct Disk {
 
 #[derive(Default)]
 struct Inner {
-    /// What a reader sees.
-    seen: Content,
-    /// What survives.
-    durable: Content,
-    /// Written and not synced, oldest first.
-    pending: VecDeque<Write>,
-    /// Writes so far.
-    written: u64,
+    /// The state that reads see, including unsynced writes.
+    visible: DiskState,
+    /// The state that is guaranteed to survive a power cut.
+    durable: DiskState,
+    /// Unsynced writes, oldest first.
+    pending: VecDeque<DiskWrite>,
+    /// The sequence number of the latest write.
+    last_seq: u64,
 }
 
-/// All that a disk holds.
+/// Everything stored on a disk.
 #[derive(Clone, Default)]
-pub struct Content {
-    /// Raft's part, by group.
-    pub groups: BTreeMap<GroupId, GroupContent>,
-    /// The revision of the catalog that placed a replica here.
-    pub placed: BTreeMap<ShardId, u64>,
-    /// The id that this node was given.
+pub struct DiskState {
+    /// The Raft state of each group.
+    pub groups: BTreeMap<GroupId, GroupState>,
+    /// For each local replica, the catalog revision that placed it on this node.
+    pub placements: BTreeMap<ShardId, u64>,
+    /// The ID that the meta group assigned to this node.
     pub node: Option<NodeId>,
-    /// A copy of the catalog.
+    /// The encoded copy of the catalog.
     pub catalog: Vec<u8>,
 }
 
-/// What a group has on disk.
+/// The persistent state of one Raft group.
 #[derive(Clone, Default)]
-pub struct GroupContent {
-    /// The vote.
+pub struct GroupState {
+    /// The last saved vote.
     pub vote: Option<Vote>,
-    /// The log.
+    /// Log entries by index.
     pub log: BTreeMap<u64, Entry>,
-    /// The log is cut up to here.
+    /// The last purged entry.
     pub purged: Option<LogId>,
-    /// What is known to be committed.
+    /// The last entry known to be committed.
     pub committed: Option<LogId>,
-    /// The state, as it was written last.
-    pub saved: Option<Arc<Saved>>,
-    /// Where the log of earlier lives ended, if the replica was discarded: below it, it gives no vote.
-    pub floor: Option<LogPosition>,
+    /// The latest snapshot.
+    pub snapshot: Option<Arc<StoredSnapshot>>,
+    /// The end of the log when the replica was discarded. A re-created replica does not vote until its log reaches this
+    /// position.
+    pub vote_floor: Option<LogPosition>,
 }
 
-/// A state.
-pub struct Saved {
-    /// Where it is in the log.
+/// A state machine snapshot on disk.
+pub struct StoredSnapshot {
+    /// The snapshot's log position and membership.
     pub meta: SnapshotMeta,
-    /// Its keys and values, in order.
+    /// The keys and values, in key order.
     pub pairs: Vec<(Vec<u8>, Vec<u8>)>,
 }
 
-/// One write.
-pub enum Write {
-    /// Nothing: to wait for what was written before it.
-    Nothing,
-    /// Raft's vote.
+/// An atomic change to a disk.
+pub enum DiskWrite {
+    /// Changes nothing. Used to wait until earlier writes are synced.
+    Noop,
+    /// Saves the Raft vote.
     Vote(GroupId, Vote),
-    /// Entries at the log's end.
+    /// Appends entries to the log.
     Append(GroupId, Vec<Entry>),
-    /// Cuts the log's end: all entries from this index on.
+    /// Deletes all log entries from this index on.
     Truncate(GroupId, u64),
-    /// Cuts the log's beginning, this entry included.
+    /// Deletes all log entries up to and including this one.
     Purge(GroupId, LogId),
-    /// What is known to be committed.
+    /// Saves the last entry known to be committed.
     Committed(GroupId, Option<LogId>),
-    /// A state.
-    Save(GroupId, Arc<Saved>),
-    /// A group's log and state are deleted. What the replica promised stays, as in the product: its vote, and a floor.
+    /// Replaces the group's snapshot.
+    SaveSnapshot(GroupId, Arc<StoredSnapshot>),
+    /// Deletes a group's log and snapshot. As in production, the replica keeps its vote and records a vote floor.
     Discard(GroupId),
-    /// A replica is placed here.
-    Place(ShardId, u64),
-    /// It is not any more.
-    Forget(ShardId),
-    /// The id that this node was given.
+    /// Records the catalog revision that placed a replica on this node.
+    AddPlacement(ShardId, u64),
+    /// Deletes a replica's placement record.
+    RemovePlacement(ShardId),
+    /// Saves the node's ID.
     Node(NodeId),
-    /// A copy of the catalog.
+    /// Saves an encoded copy of the catalog.
     Catalog(Vec<u8>),
 }
 
 // === impl Disk ===
 
 impl Disk {
-    /// Writes, and says which write it is.
-    pub fn write(&self, write: Write) -> u64 {
+    /// Applies `write` without syncing, and returns its sequence number.
+    pub fn write(&self, write: DiskWrite) -> u64 {
         let mut inner = self.inner.lock();
-        inner.seen.take(&write);
+        inner.visible.apply(&write);
         inner.pending.push_back(write);
-        inner.written += 1;
-        inner.written
+        inner.last_seq += 1;
+        inner.last_seq
     }
 
-    /// Reads.
-    pub fn read<T>(&self, read: impl FnOnce(&Content) -> T) -> T {
-        read(&self.inner.lock().seen)
+    /// Reads the current state, including unsynced writes.
+    pub fn read<T>(&self, read: impl FnOnce(&DiskState) -> T) -> T {
+        read(&self.inner.lock().visible)
     }
 
-    /// Reads what a group has.
-    pub fn group<T>(&self, group: GroupId, read: impl FnOnce(&GroupContent) -> T) -> T {
-        match self.inner.lock().seen.groups.get(&group) {
-            Some(content) => read(content),
-            None => read(&GroupContent::default()),
+    /// Reads the state of one group, which is empty if the group has written nothing.
+    pub fn group<T>(&self, group: GroupId, read: impl FnOnce(&GroupState) -> T) -> T {
+        match self.inner.lock().visible.groups.get(&group) {
+            Some(state) => read(state),
+            None => read(&GroupState::default()),
         }
     }
 
-    /// Everything up to this write survives from now on.
-    pub fn sync(&self, upto: u64) {
+    /// Makes all writes durable, up to and including sequence number `up_to`.
+    pub fn sync(&self, up_to: u64) {
         let mut inner = self.inner.lock();
         let inner = &mut *inner;
-        let oldest = inner.written - inner.pending.len() as u64;
-        for _ in oldest..upto {
+        let synced_seq = inner.last_seq - inner.pending.len() as u64;
+        for _ in synced_seq..up_to {
             let Some(write) = inner.pending.pop_front() else { return };
-            inner.durable.take(&write);
+            inner.durable.apply(&write);
         }
     }
 
-    /// Everything that was written survives from now on.
+    /// Makes all writes so far durable.
     pub fn sync_all(&self) {
-        let written = self.inner.lock().written;
-        self.sync(written);
+        let last_seq = self.inner.lock().last_seq;
+        self.sync(last_seq);
     }
 
-    /// The power fails. Returns how many writes are lost.
+    /// Simulates a power cut, and returns the number of lost writes.
     pub fn power_cut(&self, rng: &mut SmallRng) -> usize {
         let mut inner = self.inner.lock();
         let inner = &mut *inner;
-        let kept = rng.random_range(0..=inner.pending.len());
-        for write in inner.pending.drain(..kept) {
-            inner.durable.take(&write);
+        let surviving = rng.random_range(0..=inner.pending.len());
+        for write in inner.pending.drain(..surviving) {
+            inner.durable.apply(&write);
         }
         let lost = inner.pending.len();
         inner.pending.clear();
-        inner.seen = inner.durable.clone();
+        inner.visible = inner.durable.clone();
         lost
     }
 }
 
-// === impl Content ===
+// === impl DiskState ===
 
-impl Content {
-    fn take(&mut self, write: &Write) {
+impl DiskState {
+    fn apply(&mut self, write: &DiskWrite) {
         match write {
-            Write::Nothing => {}
-            Write::Vote(id, vote) => self.groups.entry(*id).or_default().vote = Some(*vote),
-            Write::Append(id, entries) => {
+            DiskWrite::Noop => {}
+            DiskWrite::Vote(id, vote) => self.groups.entry(*id).or_default().vote = Some(*vote),
+            DiskWrite::Append(id, entries) => {
                 let log = &mut self.groups.entry(*id).or_default().log;
                 log.extend(entries.iter().map(|entry| (entry.log_id.index, entry.clone())));
             }
-            Write::Truncate(id, from) => {
+            DiskWrite::Truncate(id, from) => {
                 self.groups.entry(*id).or_default().log.split_off(from);
             }
-            Write::Purge(id, upto) => {
-                let content = self.groups.entry(*id).or_default();
-                content.log = content.log.split_off(&(upto.index + 1));
-                content.purged = Some(*upto);
+            DiskWrite::Purge(id, up_to) => {
+                let state = self.groups.entry(*id).or_default();
+                state.log = state.log.split_off(&(up_to.index + 1));
+                state.purged = Some(*up_to);
             }
-            Write::Committed(id, committed) => self.groups.entry(*id).or_default().committed = *committed,
-            Write::Save(id, saved) => self.groups.entry(*id).or_default().saved = Some(saved.clone()),
-            Write::Discard(id) => {
-                let content = self.groups.entry(*id).or_default();
-                let last = content.log.values().next_back().map(|entry| position(&entry.log_id));
-                let saved = content.saved.as_ref().and_then(|saved| saved.meta.last_log_id.as_ref().map(position));
-                let floor = content.floor.max(last).max(saved).max(content.purged.as_ref().map(position));
-                *content = GroupContent { vote: content.vote, floor, ..GroupContent::default() };
+            DiskWrite::Committed(id, committed) => self.groups.entry(*id).or_default().committed = *committed,
+            DiskWrite::SaveSnapshot(id, snapshot) => {
+                self.groups.entry(*id).or_default().snapshot = Some(snapshot.clone())
             }
-            Write::Place(shard, revision) => {
-                self.placed.insert(*shard, *revision);
+            DiskWrite::Discard(id) => {
+                let state = self.groups.entry(*id).or_default();
+                let last = state.log.values().next_back().map(|entry| position(&entry.log_id));
+                let snapshot =
+                    state.snapshot.as_ref().and_then(|snapshot| snapshot.meta.last_log_id.as_ref().map(position));
+                let vote_floor = state.vote_floor.max(last).max(snapshot).max(state.purged.as_ref().map(position));
+                *state = GroupState { vote: state.vote, vote_floor, ..GroupState::default() };
             }
-            Write::Forget(shard) => {
-                self.placed.remove(shard);
+            DiskWrite::AddPlacement(shard, revision) => {
+                self.placements.insert(*shard, *revision);
             }
-            Write::Node(node) => self.node = Some(*node),
-            Write::Catalog(catalog) => self.catalog.clone_from(catalog),
+            DiskWrite::RemovePlacement(shard) => {
+                self.placements.remove(shard);
+            }
+            DiskWrite::Node(node) => self.node = Some(*node),
+            DiskWrite::Catalog(catalog) => self.catalog.clone_from(catalog),
         }
     }
 }
@@ -202,19 +206,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_power_cut_takes_what_was_not_synced_and_nothing_else() {
+    fn power_cut_loses_only_unsynced_writes() {
         for seed in 0..20 {
             let disk = Disk::default();
             for revision in 1..=3 {
-                disk.write(Write::Place(ShardId(revision), 1));
+                disk.write(DiskWrite::AddPlacement(ShardId(revision), 1));
             }
             disk.sync(2);
-            assert_eq!(disk.read(|content| content.placed.len()), 3);
+            assert_eq!(disk.read(|state| state.placements.len()), 3);
             let lost = disk.power_cut(&mut SmallRng::seed_from_u64(seed));
-            let left = disk.read(|content| content.placed.len());
-            assert_eq!(left + lost, 3);
-            assert!(left >= 2);
-            disk.write(Write::Node(1));
+            let remaining = disk.read(|state| state.placements.len());
+            assert_eq!(remaining + lost, 3);
+            assert!(remaining >= 2);
+            disk.write(DiskWrite::Node(1));
             disk.sync_all();
             assert_eq!(disk.power_cut(&mut SmallRng::seed_from_u64(seed)), 0);
         }

@@ -1,4 +1,4 @@
-//! What breaks, when, and for how long: drawn from the seed. All of it heals.
+//! Fault injection. The seed determines the kind, time and duration of each fault, and every fault eventually heals.
 
 use std::time::Duration;
 
@@ -7,224 +7,227 @@ use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};
 use turmoil::Sim;
 
+use crate::config::{ROUTERS, VOTERS};
 use crate::note;
-use crate::plan::{ROUTERS, VOTERS};
 use crate::world::World;
-use crate::{follow, node, router};
+use crate::{meta_client, node, router};
 
-/// What breaks things.
-pub struct Storm {
+/// Injects random crashes and network faults, and heals them when they expire.
+pub struct FaultInjector {
     world: World,
     rng: SmallRng,
     /// Hosts that can crash.
     hosts: Vec<String>,
     nodes: Vec<String>,
-    next: Duration,
-    blinks: Option<Blink>,
-    /// What ends when, in the order in which it was begun.
-    broken: Vec<(Duration, Broken)>,
+    next_fault_at: Duration,
+    pending_restart: Option<ScheduledRestart>,
+    /// Each active fault with its end time, in injection order.
+    active: Vec<(Duration, Fault)>,
 }
 
-/// Somebody is about to lose its power for a moment.
-struct Blink {
+/// A brief power cut that is scheduled for a host.
+struct ScheduledRestart {
     at: Duration,
     host: String,
-    /// Who does not reach it for a while afterwards.
-    unheard: Option<String>,
+    /// A host that cannot reach the restarted one for [`RESTART_PARTITION_TIME`].
+    partitioned_from: Option<String>,
 }
 
-/// Something that is broken.
-enum Broken {
-    Crashed(String),
-    /// No message between the two.
-    Cut(String, String),
-    /// No message from the first to the second.
-    CutOneWay(String, String),
-    /// Messages between the two wait.
-    Held(String, String),
-    /// Messages between the two take long.
-    Slow(String, String),
+enum Fault {
+    Crash(String),
+    /// Drops messages in both directions.
+    Partition(String, String),
+    /// Drops messages from the first host to the second.
+    OneWayPartition(String, String),
+    /// Queues messages between the two hosts until the fault heals.
+    Stall(String, String),
+    /// Raises the latency between the two hosts.
+    SlowLink(String, String),
 }
 
-/// How long somebody that restarts is not heard by who leads: about a lease.
-const UNHEARD: Duration = Duration::from_millis(900);
+/// How long a restarting node is partitioned from the presumed leader: about one lease period.
+const RESTART_PARTITION_TIME: Duration = Duration::from_millis(900);
 
-/// The longest that a message takes on a slow link.
-const SLOW: Duration = Duration::from_millis(400);
+const SLOW_LINK_MAX_LATENCY: Duration = Duration::from_millis(400);
 
-// === impl Storm ===
+// === impl FaultInjector ===
 
-impl Storm {
-    /// Nothing is broken yet; the first thing breaks after `from`.
-    pub fn new(world: World, from: Duration) -> Storm {
-        let rng = SmallRng::seed_from_u64(world.plan().seed ^ 0x5707_1234);
-        let plan = world.plan();
-        let nodes: Vec<String> = (1..=plan.nodes + plan.joining).map(node::name).collect();
-        let voters = (1..=u64::from(VOTERS)).map(follow::voter);
-        let hosts = nodes.iter().cloned().chain(voters).chain((1..=ROUTERS).map(router::name)).collect();
-        Storm { world, rng, hosts, nodes, next: from, blinks: None, broken: Vec::new() }
+impl FaultInjector {
+    /// Creates an injector whose first fault occurs at the simulated time `from`.
+    pub fn new(world: World, from: Duration) -> FaultInjector {
+        let rng = SmallRng::seed_from_u64(world.config().seed ^ 0x5707_1234);
+        let config = world.config();
+        let nodes: Vec<String> = (1..=config.nodes + config.late_nodes).map(node::host_name).collect();
+        let voters = (1..=u64::from(VOTERS)).map(meta_client::voter_host);
+        let hosts = nodes.iter().cloned().chain(voters).chain((1..=ROUTERS).map(router::host_name)).collect();
+        FaultInjector { world, rng, hosts, nodes, next_fault_at: from, pending_restart: None, active: Vec::new() }
     }
 
-    /// Breaks and mends what is due.
-    pub fn blow(&mut self, sim: &mut Sim<'_>, now: Duration) {
-        self.mend(sim, |until| until <= now);
-        if let Some(Blink { host, unheard, .. }) = self.blinks.take_if(|blink| blink.at <= now) {
+    /// Heals expired faults, and injects those that are due.
+    pub fn tick(&mut self, sim: &mut Sim<'_>, now: Duration) {
+        self.heal(sim, |until| until <= now);
+        if let Some(ScheduledRestart { host, partitioned_from, .. }) =
+            self.pending_restart.take_if(|restart| restart.at <= now)
+        {
             let until = now + Duration::from_millis(self.rng.random_range(20..=200));
-            if let Some(other) = unheard {
-                self.begin(sim, now + UNHEARD, Broken::Cut(other, host.clone()));
+            if let Some(other) = partitioned_from {
+                self.inject(sim, now + RESTART_PARTITION_TIME, Fault::Partition(other, host.clone()));
             }
             self.crash(sim, host, until);
         }
-        if now >= self.next {
-            let every = self.world.plan().fault_every;
-            self.next = now + every.mul_f64(self.rng.random_range(0.2..1.8));
-            self.strike(sim, now);
+        if now >= self.next_fault_at {
+            let interval = self.world.config().fault_interval;
+            self.next_fault_at = now + interval.mul_f64(self.rng.random_range(0.2..1.8));
+            self.inject_random(sim, now);
         }
     }
 
-    /// Mends everything.
-    pub fn end(&mut self, sim: &mut Sim<'_>) {
-        self.mend(sim, |_| true);
+    /// Heals all faults and ends the fault phase.
+    pub fn finish(&mut self, sim: &mut Sim<'_>) {
+        self.heal(sim, |_| true);
         sim.set_fail_rate(0.0);
-        note!(self.world.trace(), "storm", "is over");
-        self.world.heal();
+        note!(self.world.trace(), "faults", "all healed");
+        self.world.mark_healed();
     }
 
-    fn strike(&mut self, sim: &mut Sim<'_>, now: Duration) {
-        if self.world.plan().votes_asked {
-            return self.ask_for_votes(sim, now);
+    fn inject_random(&mut self, sim: &mut Sim<'_>, now: Duration) {
+        if self.world.config().election_faults_only {
+            return self.restart_during_election(sim, now);
         }
-        let lasts = |rng: &mut SmallRng, most: u64| now + Duration::from_millis(rng.random_range(50..=most));
+        let random_end = |rng: &mut SmallRng, max_ms: u64| now + Duration::from_millis(rng.random_range(50..=max_ms));
         match self.rng.random_range(0..100) {
             0..30 => {
-                // Some are back before anybody has noticed.
-                let most = if self.rng.random_bool(0.4) { 300 } else { 3_000 };
-                let until = lasts(&mut self.rng, most);
+                // Some hosts restart before their peers notice the crash.
+                let max_ms = if self.rng.random_bool(0.4) { 300 } else { 3_000 };
+                let until = random_end(&mut self.rng, max_ms);
                 if let Some(host) = self.hosts.choose(&mut self.rng).cloned() {
                     self.crash(sim, host, until);
                 }
             }
             30..38 => {
-                // All nodes lose their power at once.
-                let until = lasts(&mut self.rng, 1_500);
+                // Cut the power to all nodes simultaneously.
+                let until = random_end(&mut self.rng, 1_500);
                 for host in self.nodes.clone() {
                     self.crash(sim, host, until);
                 }
             }
             38..52 => {
-                let until = lasts(&mut self.rng, 3_000);
+                let until = random_end(&mut self.rng, 3_000);
                 let mut hosts = self.hosts.clone();
                 hosts.shuffle(&mut self.rng);
-                let (some, others) = hosts.split_at(self.rng.random_range(1..hosts.len()));
+                let (side, others) = hosts.split_at(self.rng.random_range(1..hosts.len()));
                 let one_way = self.rng.random_bool(0.4);
-                note!(self.world.trace(), "storm", "cuts {some:?} off, one way: {one_way}");
-                for (a, b) in pairs(some, others) {
-                    let cut = if one_way { Broken::CutOneWay(a, b) } else { Broken::Cut(a, b) };
-                    self.begin(sim, until, cut);
+                note!(self.world.trace(), "faults", "partitions {side:?}, one-way: {one_way}");
+                for (a, b) in cross_pairs(side, others) {
+                    let partition = if one_way { Fault::OneWayPartition(a, b) } else { Fault::Partition(a, b) };
+                    self.inject(sim, until, partition);
                 }
             }
             52..64 => {
-                let until = lasts(&mut self.rng, 3_000);
-                let Some(alone) = self.hosts.choose(&mut self.rng).cloned() else { return };
-                let others: Vec<String> = self.hosts.iter().filter(|host| **host != alone).cloned().collect();
-                let way = self.rng.random_range(0..3);
-                note!(self.world.trace(), "storm", "cuts {alone} off, way {way}");
-                for (a, b) in pairs(std::slice::from_ref(&alone), &others) {
-                    let cut = match way {
-                        0 => Broken::Cut(a, b),
-                        1 => Broken::CutOneWay(a, b),
-                        _ => Broken::CutOneWay(b, a),
+                let until = random_end(&mut self.rng, 3_000);
+                let Some(isolated) = self.hosts.choose(&mut self.rng).cloned() else { return };
+                let others: Vec<String> = self.hosts.iter().filter(|host| **host != isolated).cloned().collect();
+                let direction = self.rng.random_range(0..3);
+                note!(self.world.trace(), "faults", "isolates {isolated}, direction {direction}");
+                for (a, b) in cross_pairs(std::slice::from_ref(&isolated), &others) {
+                    let partition = match direction {
+                        0 => Fault::Partition(a, b),
+                        1 => Fault::OneWayPartition(a, b),
+                        _ => Fault::OneWayPartition(b, a),
                     };
-                    self.begin(sim, until, cut);
+                    self.inject(sim, until, partition);
                 }
             }
             64..78 => {
-                // Some nodes do not reach each other, but whoever asks them reaches all: long enough for another leader.
-                let until = lasts(&mut self.rng, 5_000);
+                // Partition nodes from each other, long enough for a new election, while routers still reach all of
+                // them.
+                let until = random_end(&mut self.rng, 5_000);
                 let mut nodes = self.nodes.clone();
                 nodes.shuffle(&mut self.rng);
-                let (alone, others) = nodes.split_at(1);
+                let (isolated, others) = nodes.split_at(1);
                 let (others, rest) = others.split_at(self.rng.random_range(1..=others.len()));
                 if let Some(host) = rest.choose(&mut self.rng).cloned().filter(|_| self.rng.random_bool(0.7)) {
-                    // When those who are cut off look for another leader, one of the others forgets the one it has.
+                    // While the partitioned nodes campaign, restart another node so that it forgets its leader.
                     let at = now + Duration::from_millis(self.rng.random_range(1_000..=3_000));
-                    self.blinks = Some(Blink { at, host, unheard: None });
+                    self.pending_restart = Some(ScheduledRestart { at, host, partitioned_from: None });
                 }
-                note!(self.world.trace(), "storm", "cuts {alone:?} off from {others:?}");
-                for (a, b) in pairs(alone, others) {
-                    self.begin(sim, until, Broken::Cut(a, b));
+                note!(self.world.trace(), "faults", "partitions {isolated:?} from {others:?}");
+                for (a, b) in cross_pairs(isolated, others) {
+                    self.inject(sim, until, Fault::Partition(a, b));
                 }
             }
             78..90 => {
-                let until = lasts(&mut self.rng, 1_500);
-                let (a, b) = self.two();
-                note!(self.world.trace(), "storm", "holds what {a} and {b} say");
-                self.begin(sim, until, Broken::Held(a, b));
+                let until = random_end(&mut self.rng, 1_500);
+                let (a, b) = self.random_pair();
+                note!(self.world.trace(), "faults", "stalls messages between {a} and {b}");
+                self.inject(sim, until, Fault::Stall(a, b));
             }
             _ => {
-                let until = lasts(&mut self.rng, 3_000);
-                let (a, b) = self.two();
-                note!(self.world.trace(), "storm", "slows {a} and {b}");
-                self.begin(sim, until, Broken::Slow(a, b));
+                let until = random_end(&mut self.rng, 3_000);
+                let (a, b) = self.random_pair();
+                note!(self.world.trace(), "faults", "slows {a} and {b}");
+                self.inject(sim, until, Fault::SlowLink(a, b));
             }
         }
     }
 
-    /// A node does not hear another one, who leads perhaps, and asks a third for its vote again and again. That one restarts, and is
-    /// not heard by the leader, whose lease it owes, before that has ended.
-    fn ask_for_votes(&mut self, sim: &mut Sim<'_>, now: Duration) {
-        if self.blinks.is_some() || !self.broken.is_empty() {
+    /// Provokes a vote during a lease. A candidate is partitioned from a node that may be the leader, so it keeps
+    /// requesting a third node's vote. That voter restarts, and cannot reach the leader until the lease that it granted
+    /// has expired.
+    fn restart_during_election(&mut self, sim: &mut Sim<'_>, now: Duration) {
+        if self.pending_restart.is_some() || !self.active.is_empty() {
             return;
         }
-        // Of those that are there from the first.
-        let there = &self.nodes[..self.world.plan().nodes as usize];
-        let three: Vec<String> = there.choose_multiple(&mut self.rng, 3).cloned().collect();
-        let [asks, leads, votes] = three.as_slice() else { return };
-        note!(self.world.trace(), "storm", "{asks} does not hear {leads}, and {votes} is to restart");
+        // Choose only from the initial nodes.
+        let initial_nodes = &self.nodes[..self.world.config().nodes as usize];
+        let chosen: Vec<String> = initial_nodes.choose_multiple(&mut self.rng, 3).cloned().collect();
+        let [candidate, leader, voter] = chosen.as_slice() else { return };
+        note!(self.world.trace(), "faults", "partitions {candidate} from {leader}; {voter} will restart");
         let at = now + Duration::from_millis(self.rng.random_range(1_200..=2_000));
-        self.begin(sim, at + UNHEARD, Broken::Cut(asks.clone(), leads.clone()));
-        self.blinks = Some(Blink { at, host: votes.clone(), unheard: Some(leads.clone()) });
+        self.inject(sim, at + RESTART_PARTITION_TIME, Fault::Partition(candidate.clone(), leader.clone()));
+        self.pending_restart =
+            Some(ScheduledRestart { at, host: voter.clone(), partitioned_from: Some(leader.clone()) });
     }
 
-    fn two(&mut self) -> (String, String) {
-        let two: Vec<String> = self.hosts.choose_multiple(&mut self.rng, 2).cloned().collect();
-        (two[0].clone(), two[1].clone())
+    fn random_pair(&mut self) -> (String, String) {
+        let chosen: Vec<String> = self.hosts.choose_multiple(&mut self.rng, 2).cloned().collect();
+        (chosen[0].clone(), chosen[1].clone())
     }
 
     fn crash(&mut self, sim: &mut Sim<'_>, host: String, until: Duration) {
-        if self.broken.iter().any(|(_, broken)| matches!(broken, Broken::Crashed(down) if *down == host)) {
+        if self.active.iter().any(|(_, fault)| matches!(fault, Fault::Crash(down) if *down == host)) {
             return;
         }
         sim.crash(host.as_str());
-        self.world.end_life(&host);
+        self.world.remove_host(&host);
         let lost = self.world.disk(&host).power_cut(&mut self.rng);
-        note!(self.world.trace(), "storm", "{host} loses its power, and {lost} writes");
-        self.broken.push((until, Broken::Crashed(host)));
+        note!(self.world.trace(), "faults", "{host} loses power and {lost} writes");
+        self.active.push((until, Fault::Crash(host)));
     }
 
-    fn begin(&mut self, sim: &mut Sim<'_>, until: Duration, broken: Broken) {
-        match &broken {
-            Broken::Crashed(_) => {}
-            Broken::Cut(a, b) => sim.partition(a.as_str(), b.as_str()),
-            Broken::CutOneWay(a, b) => sim.partition_oneway(a.as_str(), b.as_str()),
-            Broken::Held(a, b) => sim.hold(a.as_str(), b.as_str()),
-            Broken::Slow(a, b) => sim.set_link_max_message_latency(a.as_str(), b.as_str(), SLOW),
+    fn inject(&mut self, sim: &mut Sim<'_>, until: Duration, fault: Fault) {
+        match &fault {
+            Fault::Crash(_) => {}
+            Fault::Partition(a, b) => sim.partition(a.as_str(), b.as_str()),
+            Fault::OneWayPartition(a, b) => sim.partition_oneway(a.as_str(), b.as_str()),
+            Fault::Stall(a, b) => sim.hold(a.as_str(), b.as_str()),
+            Fault::SlowLink(a, b) => sim.set_link_max_message_latency(a.as_str(), b.as_str(), SLOW_LINK_MAX_LATENCY),
         }
-        self.broken.push((until, broken));
+        self.active.push((until, fault));
     }
 
-    fn mend(&mut self, sim: &mut Sim<'_>, due: impl Fn(Duration) -> bool) {
-        let (mended, left): (Vec<_>, Vec<_>) =
-            std::mem::take(&mut self.broken).into_iter().partition(|(until, _)| due(*until));
-        self.broken = left;
-        for (_, broken) in mended {
-            match broken {
-                Broken::Crashed(host) => sim.bounce(host.as_str()),
-                Broken::Cut(a, b) => sim.repair(a.as_str(), b.as_str()),
-                Broken::CutOneWay(a, b) => sim.repair_oneway(a.as_str(), b.as_str()),
-                Broken::Held(a, b) => sim.release(a.as_str(), b.as_str()),
-                Broken::Slow(a, b) => {
-                    let latency = self.world.plan().latency;
+    fn heal(&mut self, sim: &mut Sim<'_>, is_expired: impl Fn(Duration) -> bool) {
+        let (expired, remaining): (Vec<_>, Vec<_>) =
+            std::mem::take(&mut self.active).into_iter().partition(|(until, _)| is_expired(*until));
+        self.active = remaining;
+        for (_, fault) in expired {
+            match fault {
+                Fault::Crash(host) => sim.bounce(host.as_str()),
+                Fault::Partition(a, b) => sim.repair(a.as_str(), b.as_str()),
+                Fault::OneWayPartition(a, b) => sim.repair_oneway(a.as_str(), b.as_str()),
+                Fault::Stall(a, b) => sim.release(a.as_str(), b.as_str()),
+                Fault::SlowLink(a, b) => {
+                    let latency = self.world.config().max_latency;
                     sim.set_link_max_message_latency(a.as_str(), b.as_str(), latency);
                 }
             }
@@ -232,6 +235,6 @@ impl Storm {
     }
 }
 
-fn pairs(some: &[String], others: &[String]) -> Vec<(String, String)> {
-    some.iter().flat_map(|a| others.iter().map(move |b| (a.clone(), b.clone()))).collect()
+fn cross_pairs(side: &[String], others: &[String]) -> Vec<(String, String)> {
+    side.iter().flat_map(|a| others.iter().map(move |b| (a.clone(), b.clone()))).collect()
 }

@@ -1,38 +1,39 @@
-//! Deterministic simulation: a whole cluster in one thread, in simulated time, decided by one seed.
+//! Deterministic simulation of a whole cluster on one thread, in simulated time, driven by one seed.
 //!
-//! Meta voters, storage nodes, routers and clients are hosts of a `turmoil` simulation. Latency, loss, partitions, power
-//! cuts and restarts are drawn from the seed, and so are Raft's election timeouts, what the disks take, and what the
-//! clients do. The same seed is to give the same trace, to the byte of every message. What was promised is checked while it
-//! runs and after all is healed ([`model`], [`watch`]).
+//! Meta voters, storage nodes, routers and clients are hosts in a `turmoil` simulation. The seed determines latency,
+//! message loss, partitions, power cuts, restarts, Raft's election timeouts, disk latency and the clients' requests.
+//! The same seed must produce the same trace, down to the bytes of every message. The guarantees are verified during
+//! the run and again after all faults have healed ([`model`], [`invariants`]).
 //!
-//! **The product's own code** decides: the shard's state machine with its overlay, filter and resident versions
-//! (`dnc_node::shard`), the catalog and its machine (`dnc_core`, `dnc_meta`), the reconciler as a whole
-//! (`dnc_meta::rebalancer`, `reconcile`), the way of a check and of a write as a whole (`dnc_read::route`: plan, ask, hedge,
-//! gather, gossip, write, barrier), what an activation waits for (`dnc_router::ready`), openraft itself.
+//! **Production code** makes all decisions: the shard state machine with its overlay, Bloom filter and in-memory list
+//! versions (`dnc_node::shard`), the catalog and its state machine (`dnc_core`, `dnc_meta`), the whole reconciler
+//! (`dnc_meta::rebalancer`, `reconcile`), the whole read and write path (`dnc_read::route`: planning, querying,
+//! hedging, gathering, gossip, writes and barriers), the readiness wait before an activation (`dnc_router::ready`), and
+//! openraft.
 //!
-//! **The simulation's own code** is the shell around them: the network and how calls cross it ([`net`], [`rpc`]), disks
-//! that forget what was not synced ([`disk`]), openraft's log and state machine on them ([`raft`]), starting and stopping
-//! replicas ([`node`]), following the catalog ([`follow`]). Nothing of `dnc_consensus` runs here but its words, its tail
-//! and the place where machines keep their state: its log, its snapshots and its network are for the chaos suite.
+//! **Simulator code** provides the environment: the network and RPC transport ([`net`], [`rpc`]), disks that lose
+//! unsynced writes ([`disk`]), openraft's log and state machine on those disks ([`raft`]), starting and stopping
+//! replicas ([`node`]), and catalog polling ([`meta_client`]). From `dnc_consensus`, it uses only the types, the lease,
+//! the log tail and the state machine storage. The chaos suite covers that crate's log, snapshots and network.
 //!
-//! Start at [`run::one`].
+//! Start at [`run::simulate`].
 
 pub mod client;
+pub mod config;
 pub mod disk;
 pub mod faults;
-pub mod follow;
+pub mod invariants;
 pub mod lists;
 pub mod meta;
+pub mod meta_client;
 pub mod model;
 pub mod net;
 pub mod node;
 pub mod operator;
-pub mod plan;
 pub mod raft;
 pub mod router;
 pub mod rpc;
 pub mod run;
 pub mod service;
 pub mod trace;
-pub mod watch;
 pub mod world;

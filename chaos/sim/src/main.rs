@@ -1,4 +1,4 @@
-//! `dnc-sim`: runs seeds, says what came of each, and how to see it again.
+//! `dnc-sim`: simulates a range of seeds, prints each result, and shows how to reproduce a failure.
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -6,11 +6,11 @@ use std::sync::Arc;
 use anyhow::Context;
 use clap::{Args, Parser, Subcommand};
 use dnc_consensus::Workbench;
-use dnc_sim::plan::Plant;
+use dnc_sim::config::PlantedBug;
 use dnc_sim::run::{self, Options};
 
 #[derive(Parser)]
-#[command(name = "dnc-sim", about = "Runs a whole cluster in one thread and in simulated time, decided by a seed")]
+#[command(name = "dnc-sim", about = "Runs a whole cluster in one thread and in simulated time, driven by a seed")]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -18,65 +18,65 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Runs some seeds. Exit status 1 if what was promised was broken.
-    Run(Run),
+    /// Simulate a range of seeds. Exits with status 1 if a guarantee is violated.
+    Run(RunArgs),
 }
 
 #[derive(Args)]
-struct Run {
-    /// How many seeds.
+struct RunArgs {
+    /// Number of seeds to run.
     #[arg(long, default_value_t = 50)]
     seeds: u64,
-    /// The first of them.
+    /// First seed.
     #[arg(long, default_value_t = 1)]
     from: u64,
-    /// This seed alone.
+    /// Run only this seed.
     #[arg(long)]
     seed: Option<u64>,
-    /// A bug to plant in the simulation's shell: it must be found.
+    /// Enable a deliberate bug in the simulator, to verify that it is detected.
     #[arg(long, value_enum)]
-    plant: Option<Plant>,
-    /// Lines of the trace to show when something is wrong.
+    plant: Option<PlantedBug>,
+    /// Number of trace lines to print after a violation.
     #[arg(long, default_value_t = 60)]
     last: usize,
     /// Print the whole trace.
     #[arg(long)]
     trace: bool,
-    /// Go on after a seed in which something was wrong.
+    /// Continue with the next seed after a violation.
     #[arg(long)]
     keep_going: bool,
 }
 
-#[allow(clippy::print_stdout)] // What this program is for.
+#[allow(clippy::print_stdout)] // Printing results is this program's purpose.
 fn main() -> anyhow::Result<ExitCode> {
-    let Cli { command: Command::Run(run) } = Cli::parse();
-    let folder = tempfile::tempdir().context("make a folder for the states of machines")?;
-    let workbench = Arc::new(Workbench::open(folder.path()).context("open a place for the states of machines")?);
-    let (first, count) = run.seed.map_or((run.from, run.seeds), |seed| (seed, 1));
-    let options = Options { plant: run.plant, keep: run.last, aloud: run.trace };
-    let began = std::time::Instant::now();
-    let mut wrong = 0;
-    let mut ran = 0;
+    let Cli { command: Command::Run(args) } = Cli::parse();
+    let dir = tempfile::tempdir().context("create a directory for the state machines")?;
+    let workbench = Arc::new(Workbench::open(dir.path()).context("open the state machine storage")?);
+    let (first, count) = args.seed.map_or((args.from, args.seeds), |seed| (seed, 1));
+    let options = Options { bug: args.plant, keep_lines: args.last, print_trace: args.trace };
+    let started = std::time::Instant::now();
+    let mut failed_seeds = 0;
+    let mut seeds_run = 0;
     for seed in first..first + count {
-        let outcome = run::one(seed, options, &workbench);
-        ran += 1;
+        let outcome = run::simulate(seed, options, &workbench);
+        seeds_run += 1;
         println!("{outcome}");
-        if !outcome.is_well() {
-            wrong += 1;
-            println!("{}", outcome.plan);
-            outcome.last.iter().for_each(|line| println!("  {line}"));
-            outcome.violations.iter().for_each(|what| println!("violation: {what}"));
-            let plant = run.plant.map_or(String::new(), |plant| format!(" --plant {}", name(plant)));
-            println!("to see it again: dnc-sim run --seed {seed} --trace{plant}");
-            if !run.keep_going {
+        if !outcome.passed() {
+            failed_seeds += 1;
+            println!("{}", outcome.config);
+            outcome.last_lines.iter().for_each(|line| println!("  {line}"));
+            outcome.violations.iter().for_each(|violation| println!("violation: {violation}"));
+            let plant = args.plant.map_or(String::new(), |plant| format!(" --plant {}", bug_name(plant)));
+            println!("to reproduce: dnc-sim run --seed {seed} --trace{plant}");
+            if !args.keep_going {
                 break;
             }
         }
     }
-    println!("{ran} seeds in {:.1} s, {wrong} of them with violations", began.elapsed().as_secs_f64());
-    Ok(ExitCode::from(u8::from(wrong > 0)))
+    println!("{seeds_run} seeds in {:.1} s, {failed_seeds} of them with violations", started.elapsed().as_secs_f64());
+    Ok(ExitCode::from(u8::from(failed_seeds > 0)))
 }
 
-fn name(plant: Plant) -> String {
-    clap::ValueEnum::to_possible_value(&plant).map_or(String::new(), |value| value.get_name().to_owned())
+fn bug_name(bug: PlantedBug) -> String {
+    clap::ValueEnum::to_possible_value(&bug).map_or(String::new(), |value| value.get_name().to_owned())
 }

@@ -1,44 +1,44 @@
-//! A voter of the meta group: the product's catalog machine and its reconciler, on a simulated group.
+//! A simulated meta voter: the production catalog state machine and reconciler, on a simulated Raft group.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_consensus::GroupId;
-use dnc_core::catalog::{Catalog, Change, Decision, Founding};
+use dnc_core::catalog::{BootstrapConfig, Catalog, Change, Decision};
 use dnc_core::codec;
 use dnc_core::ids::RequestId;
 use dnc_meta::rebalancer::{self, RepairPolicy};
-use dnc_meta::reconcile::{Voter, next_step};
+use dnc_meta::reconcile::{VoterContext, next_step};
 use dnc_meta::{CatalogMachine, PublishedCatalog};
 use tokio::time::sleep;
 
-use crate::follow::{self, Proposed};
+use crate::config::{REPLICATION, VOTERS};
+use crate::meta_client::{self, ProposeResponse};
 use crate::net::Handler;
 use crate::note;
-use crate::plan::{REPLICATION, VOTERS};
 use crate::raft::{Group, Host, WriteError};
 use crate::rpc;
 use crate::world::{World, now_ms};
 
-/// Time for one proposal of the reconciler.
-const PROPOSE: Duration = Duration::from_secs(5);
-/// Time for one proposal of others.
-const ASKED: Duration = Duration::from_millis(1_200);
-/// The catalog is looked at this often.
-const TICK: Duration = Duration::from_millis(300);
+/// The timeout for the reconciler's own proposals.
+const RECONCILER_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout for proposals from other hosts.
+const CLIENT_TIMEOUT: Duration = Duration::from_millis(1_200);
+/// How often the leader checks the catalog for a pending bootstrap step.
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
-/// A voter, as the reconciler sees it.
-struct Seat {
+/// Gives the reconciler access to a simulated voter.
+struct SimVoter {
     group: Group,
     published: Arc<PublishedCatalog>,
     host: Host,
 }
 
-// === impl Seat ===
+// === impl SimVoter ===
 
-impl Voter for Seat {
-    fn leads(&self) -> bool {
+impl VoterContext for SimVoter {
+    fn is_leader(&self) -> bool {
         self.group.is_leader()
     }
 
@@ -48,12 +48,12 @@ impl Voter for Seat {
 
     async fn propose(&self, change: &Change) {
         let trace = self.host.world().trace();
-        match self.group.write(codec::encode(change), PROPOSE).await {
+        match self.group.write(codec::encode(change), RECONCILER_TIMEOUT).await {
             Ok(reply) => match codec::decode::<Decision>(&reply) {
-                Ok(decision) => note!(trace, self.host.name(), "reconciler: {} -> {decision:?}", brief(change)),
-                Err(error) => note!(trace, self.host.name(), "reconciler: {} -> {error}", brief(change)),
+                Ok(decision) => note!(trace, self.host.name(), "reconciler: {} -> {decision:?}", summarize(change)),
+                Err(error) => note!(trace, self.host.name(), "reconciler: {} -> {error}", summarize(change)),
             },
-            Err(error) => note!(trace, self.host.name(), "reconciler: {} -> {error:?}", brief(change)),
+            Err(error) => note!(trace, self.host.name(), "reconciler: {} -> {error:?}", summarize(change)),
         }
     }
 
@@ -62,50 +62,51 @@ impl Voter for Seat {
     }
 
     fn new_id(&self) -> RequestId {
-        RequestId(self.host.dice().draw(rand::Rng::random))
+        RequestId(self.host.rng().draw(rand::Rng::random))
     }
 }
 
-fn brief(change: &Change) -> String {
+fn summarize(change: &Change) -> String {
     let text = format!("{change:?}");
     text.chars().take(120).collect()
 }
 
-/// One life of a voter.
+/// Runs a voter from boot until its host crashes.
 pub async fn run(world: World, id: u64) -> anyhow::Result<()> {
-    let host = world.host(&follow::voter(id)).await?;
+    let host = world.boot_host(&meta_client::voter_host(id)).await?;
     let published = Arc::new(PublishedCatalog::new(id));
     let machine = Arc::new(CatalogMachine::new(published.clone()));
-    let peers = Arc::new(|node| Some(follow::voter(node)));
+    let peers = Arc::new(|node| Some(meta_client::voter_host(node)));
     let group = host.start(GroupId::META, id, machine, peers).await?;
-    world.keeps(host.name(), published.clone());
-    let founding = Founding {
-        cluster: u128::from(world.plan().seed) + 1,
+    world.register_catalog(host.name(), published.clone());
+    let bootstrap_config = BootstrapConfig {
+        cluster: u128::from(world.config().seed) + 1,
         log_key: [1; 32],
-        shards: world.plan().shards,
+        shards: world.config().shards,
         replication: REPLICATION,
         initial_nodes: REPLICATION,
     };
-    let seat = Seat { group: group.clone(), published: published.clone(), host: host.clone() };
-    let dial = rpc::dial(host.port().clone());
-    let care = RepairPolicy { replace_after: Duration::ZERO, repairs_at_once: 1, auto_rebalance: false };
-    let founds = async {
+    let voter = SimVoter { group: group.clone(), published: published.clone(), host: host.clone() };
+    let connector = rpc::connector(host.endpoint().clone());
+    let repair_policy =
+        RepairPolicy { replace_after: Duration::ZERO, max_concurrent_repairs: 1, auto_rebalance: false };
+    let bootstrap = async {
         group.initialize((1..=u64::from(VOTERS)).collect::<BTreeSet<_>>()).await;
         loop {
-            if seat.leads()
-                && let Some(change) = next_step(&seat.catalog(), &founding)
+            if voter.is_leader()
+                && let Some(change) = next_step(&voter.catalog(), &bootstrap_config)
             {
-                seat.propose(&change).await;
+                voter.propose(&change).await;
             }
-            sleep(TICK).await;
+            sleep(POLL_INTERVAL).await;
         }
     };
     let handler = handler(host.clone(), group.clone(), published);
     tokio::select! {
         biased;
-        served = host.port().serve(handler) => Ok(served?),
-        () = founds => Ok(()),
-        () = rebalancer::run(&seat, &dial, care) => Ok(()),
+        result = host.endpoint().serve(handler) => Ok(result?),
+        () = bootstrap => Ok(()),
+        () = rebalancer::run(&voter, &connector, repair_policy) => Ok(()),
     }
 }
 
@@ -114,20 +115,20 @@ fn handler(host: Host, group: Group, published: Arc<PublishedCatalog>) -> Handle
         let (host, group, published) = (host.clone(), group.clone(), published.clone());
         Box::pin(async move {
             match path.as_str() {
-                follow::PROPOSE => {
-                    let proposed = match group.write(body, ASKED).await {
-                        Ok(decision) => Proposed::Decision(decision),
-                        Err(WriteError::NotLeader(leader)) => Proposed::NotLeader(leader),
-                        Err(WriteError::Unknown(why)) => Proposed::Unknown(why),
+                meta_client::PROPOSE_PATH => {
+                    let response = match group.write(body, CLIENT_TIMEOUT).await {
+                        Ok(decision) => ProposeResponse::Decision(decision),
+                        Err(WriteError::NotLeader(leader)) => ProposeResponse::NotLeader(leader),
+                        Err(WriteError::Unknown(reason)) => ProposeResponse::Unknown(reason),
                     };
-                    Ok(codec::encode(&proposed))
+                    Ok(codec::encode(&response))
                 }
-                follow::CATALOG => {
+                meta_client::CATALOG_PATH => {
                     let newer_than: u64 = codec::decode(&body).map_err(|error| error.to_string())?;
                     let catalog = published.catalog();
                     Ok(if catalog.revision > newer_than { codec::encode(catalog.as_ref()) } else { Vec::new() })
                 }
-                path => host.answer(path, body).await,
+                path => host.handle_rpc(path, body).await,
             }
         })
     })

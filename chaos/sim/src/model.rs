@@ -1,6 +1,6 @@
-//! What was promised to callers, and whether each answer keeps it.
+//! The reference model: tracks acknowledged writes and validates each check result against them.
 //!
-//! Everything happens in one thread, so a counter orders all calls and acknowledgements.
+//! The simulation is single-threaded, so one logical clock orders all requests and acknowledgments.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,12 +8,12 @@ use dnc_core::ids::{RequestId, VersionId};
 use dnc_core::number::PhoneNumber;
 use parking_lot::Mutex;
 
+use crate::config::RunConfig;
 use crate::note;
-use crate::plan::Plan;
-use crate::router::{Seen, SeenVerdict};
+use crate::router::{SimCheckResult, SimVerdict};
 use crate::trace::Trace;
 
-/// The promises of one run.
+/// The expected state of the cluster, and the violations found so far.
 pub struct Model {
     trace: Trace,
     inner: Mutex<Inner>,
@@ -22,207 +22,215 @@ pub struct Model {
 #[derive(Default)]
 struct Inner {
     clock: u64,
-    entries: BTreeMap<PhoneNumber, BTreeMap<RequestId, Entry>>,
-    lists: BTreeMap<VersionId, List>,
+    entries: BTreeMap<PhoneNumber, BTreeMap<RequestId, SuppressionState>>,
+    lists: BTreeMap<VersionId, ListVersion>,
     violations: Vec<String>,
-    counts: Counts,
+    counts: OperationCounts,
 }
 
-/// What clients did.
+/// Totals of the clients' operations.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Counts {
-    /// Numbers that were checked and answered with a verdict.
-    pub judged: u64,
-    /// Numbers that were checked and not judged: too few replicas, or no answer.
-    pub unjudged: u64,
-    /// Suppressions and releases that were acknowledged.
-    pub written: u64,
-    /// Lists that were made active.
+pub struct OperationCounts {
+    /// Checked numbers that got a verdict.
+    pub evaluated: u64,
+    /// Checked numbers that got no verdict, because too few replicas responded or the request failed.
+    pub unavailable: u64,
+    /// Acknowledged suppressions and removals.
+    pub writes: u64,
+    /// Activated lists.
     pub lists: u64,
 }
 
-/// A suppression.
+/// The logical timestamps of one suppression.
 #[derive(Default)]
-struct Entry {
-    acknowledged: Option<u64>,
-    release_called: Option<u64>,
+struct SuppressionState {
+    acked_at: Option<u64>,
+    removal_started_at: Option<u64>,
 }
 
 /// A version of the federal list.
-struct List {
+struct ListVersion {
     numbers: BTreeSet<PhoneNumber>,
-    /// When it may have begun to answer checks.
-    called: Option<u64>,
-    acknowledged: Option<u64>,
+    /// When activation was first requested. The version may be active from then on.
+    activation_started_at: Option<u64>,
+    acked_at: Option<u64>,
 }
 
-/// When a check began.
+/// The logical time at which a check started.
 #[derive(Clone, Copy, Debug)]
-pub struct Begun(u64);
+pub struct CheckStart(u64);
 
 // === impl Model ===
 
 impl Model {
-    /// Nothing was promised yet.
+    /// Creates an empty model.
     pub fn new(trace: Trace) -> Model {
         Model { trace, inner: Mutex::default() }
     }
 
-    /// The numbers of a run, each in a block of its own.
-    pub fn numbers(&self, plan: &Plan) -> Vec<PhoneNumber> {
+    /// Returns the run's phone numbers, each in a different block of 10,000.
+    pub fn numbers(&self, config: &RunConfig) -> Vec<PhoneNumber> {
         let number = |i: u64| PhoneNumber::from_u64(12_012_000_100 + i * 10_000);
-        (0..plan.numbers).map(|i| number(i).expect("a number of New Jersey")).collect()
+        (0..config.numbers).map(|i| number(i).expect("a valid New Jersey number")).collect()
     }
 
-    /// A suppression is on its way.
-    pub fn suppress_called(&self, number: PhoneNumber, id: RequestId) {
-        self.inner.lock().entries.entry(number).or_default().insert(id, Entry::default());
+    /// Records that a client is about to send a suppression.
+    pub fn suppress_started(&self, number: PhoneNumber, id: RequestId) {
+        self.inner.lock().entries.entry(number).or_default().insert(id, SuppressionState::default());
     }
 
-    /// It is acknowledged.
-    pub fn suppress_acknowledged(&self, who: &str, number: PhoneNumber, id: RequestId) {
-        note!(self.trace, who, "{} is suppressed", number.to_u64());
+    /// Records that the cluster acknowledged a suppression.
+    pub fn suppress_acknowledged(&self, client: &str, number: PhoneNumber, id: RequestId) {
+        note!(self.trace, client, "{} is suppressed", number.to_u64());
         let mut inner = self.inner.lock();
         let now = inner.tick();
-        inner.counts.written += 1;
-        inner.entry(number, id).acknowledged = Some(now);
+        inner.counts.writes += 1;
+        inner.entry(number, id).acked_at = Some(now);
     }
 
-    /// The entries of a number that stand and are not being released; none if there are none.
-    pub fn standing(&self, number: PhoneNumber) -> Option<Vec<RequestId>> {
+    /// Returns the number's acknowledged suppressions whose removal has not started, or `None` if there are none.
+    pub fn active_entries(&self, number: PhoneNumber) -> Option<Vec<RequestId>> {
         let inner = self.inner.lock();
         let entries = inner.entries.get(&number)?;
-        let standing = entries.iter().filter(|(_, entry)| entry.stands());
-        let standing: Vec<RequestId> = standing.map(|(id, _)| *id).collect();
-        (!standing.is_empty()).then_some(standing)
+        let active = entries.iter().filter(|(_, entry)| entry.is_active());
+        let active: Vec<RequestId> = active.map(|(id, _)| *id).collect();
+        (!active.is_empty()).then_some(active)
     }
 
-    /// A release is on its way.
-    pub fn release_called(&self, number: PhoneNumber, entries: &[RequestId]) {
+    /// Records that a client is about to remove `entries`.
+    pub fn removal_started(&self, number: PhoneNumber, entries: &[RequestId]) {
         let mut inner = self.inner.lock();
         let now = inner.tick();
-        entries.iter().for_each(|id| inner.entry(number, *id).release_called = Some(now));
+        entries.iter().for_each(|id| inner.entry(number, *id).removal_started_at = Some(now));
     }
 
-    /// It is acknowledged.
-    pub fn release_acknowledged(&self, who: &str, number: PhoneNumber) {
-        note!(self.trace, who, "{} is released", number.to_u64());
-        self.inner.lock().counts.written += 1;
+    /// Records that the cluster acknowledged a removal.
+    pub fn removal_acknowledged(&self, client: &str, number: PhoneNumber) {
+        note!(self.trace, client, "{} is no longer suppressed", number.to_u64());
+        self.inner.lock().counts.writes += 1;
     }
 
-    /// A version of the list is being loaded.
-    pub fn list_begins(&self, version: VersionId, numbers: &BTreeSet<PhoneNumber>) {
+    /// Records the contents of a version that is being imported.
+    pub fn import_started(&self, version: VersionId, numbers: &BTreeSet<PhoneNumber>) {
         let mut inner = self.inner.lock();
-        let list = || List { numbers: numbers.clone(), called: None, acknowledged: None };
+        let list = || ListVersion { numbers: numbers.clone(), activation_started_at: None, acked_at: None };
         inner.lists.entry(version).or_insert_with(list);
     }
 
-    /// It may answer checks from now on.
-    pub fn list_called(&self, version: VersionId) {
+    /// Records that `version` may be active from now on.
+    pub fn activation_started(&self, version: VersionId) {
         let mut inner = self.inner.lock();
         let now = inner.tick();
         if let Some(list) = inner.lists.get_mut(&version) {
-            list.called.get_or_insert(now);
+            list.activation_started_at.get_or_insert(now);
         }
     }
 
-    /// The version with these numbers, the newest that may answer checks, does so from now on.
-    pub fn list_acknowledged(&self, numbers: BTreeSet<PhoneNumber>) {
+    /// Records that the newest version whose activation has started is now active. It must contain exactly `numbers`.
+    pub fn activation_acknowledged(&self, numbers: BTreeSet<PhoneNumber>) {
         let mut inner = self.inner.lock();
         let now = inner.tick();
         inner.counts.lists += 1;
-        let newest = inner.lists.values_mut().rev().find(|list| list.called.is_some());
+        let newest = inner.lists.values_mut().rev().find(|list| list.activation_started_at.is_some());
         match newest.filter(|list| list.numbers == numbers) {
-            Some(list) => list.acknowledged = Some(now),
+            Some(list) => list.acked_at = Some(now),
             None => inner.violations.push("a list was acknowledged that was never made active".to_owned()),
         }
     }
 
-    /// A check begins.
-    pub fn check_begins(&self) -> Begun {
-        Begun(self.inner.lock().tick())
+    /// Returns the timestamp to pass to [`Model::check_finished`].
+    pub fn check_started(&self) -> CheckStart {
+        CheckStart(self.inner.lock().tick())
     }
 
-    /// It ends, with an answer or without.
-    pub fn check_ends(&self, who: &str, begun: Begun, numbers: &[PhoneNumber], answer: Option<&[Seen]>) {
+    /// Validates a check's results, which are `None` if the request failed.
+    pub fn check_finished(
+        &self,
+        client: &str,
+        start: CheckStart,
+        numbers: &[PhoneNumber],
+        results: Option<&[SimCheckResult]>,
+    ) {
         let mut inner = self.inner.lock();
-        let Some(answer) = answer else {
-            inner.counts.unjudged += numbers.len() as u64;
+        let Some(results) = results else {
+            inner.counts.unavailable += numbers.len() as u64;
             drop(inner);
-            return note!(self.trace, who, "no answer for {} numbers", numbers.len());
+            return note!(self.trace, client, "no response for {} numbers", numbers.len());
         };
-        let text: String = answer.iter().map(|seen| letter(seen.verdict)).collect();
-        note!(self.trace, who, "checked {text} by {:?}", answer.first().map(|seen| &seen.versions));
-        let mut wrong = Vec::new();
-        if answer.len() != numbers.len() {
-            wrong.push(format!("{} numbers were asked, {} answered", numbers.len(), answer.len()));
+        let text: String = results.iter().map(|result| verdict_letter(result.verdict)).collect();
+        note!(self.trace, client, "checked {text} with versions {:?}", results.first().map(|result| &result.versions));
+        let mut violations = Vec::new();
+        if results.len() != numbers.len() {
+            violations.push(format!("checked {} numbers but got {} results", numbers.len(), results.len()));
         }
-        for (number, seen) in numbers.iter().zip(answer) {
-            let judged = seen.verdict != SeenVerdict::Unavailable;
-            inner.counts.judged += u64::from(judged);
-            inner.counts.unjudged += u64::from(!judged);
-            if judged && let Some(lost) = inner.lost(*number, begun, seen) {
-                wrong.push(lost);
+        for (number, result) in numbers.iter().zip(results) {
+            let evaluated = result.verdict != SimVerdict::Unavailable;
+            inner.counts.evaluated += u64::from(evaluated);
+            inner.counts.unavailable += u64::from(!evaluated);
+            if evaluated && let Some(violation) = inner.find_lost_suppression(*number, start, result) {
+                violations.push(violation);
             }
         }
-        if let Some(mixed) = inner.mixed(begun, numbers, answer) {
-            wrong.push(mixed);
+        if let Some(violation) = inner.find_version_mismatch(start, numbers, results) {
+            violations.push(violation);
         }
-        for what in wrong {
-            note!(self.trace, who, "VIOLATION: {what}");
-            inner.violations.push(format!("{who}: {what}"));
+        for violation in violations {
+            note!(self.trace, client, "VIOLATION: {violation}");
+            inner.violations.push(format!("{client}: {violation}"));
         }
     }
 
-    /// What is wrong with an answer when all is at rest: nothing is under way, so it is known exactly.
-    pub fn audit(&self, numbers: &[PhoneNumber], answer: &[Seen]) -> Vec<String> {
+    /// Returns the mismatches between `results` and the model. No write may be in flight, so that the expected results
+    /// are exact.
+    pub fn verify_final(&self, numbers: &[PhoneNumber], results: &[SimCheckResult]) -> Vec<String> {
         let inner = self.inner.lock();
-        let active = inner.lists.iter().rev().find(|(_, list)| list.acknowledged.is_some());
-        let mut wrong = Vec::new();
-        for (number, seen) in numbers.iter().zip(answer) {
+        let active = inner.lists.iter().rev().find(|(_, list)| list.acked_at.is_some());
+        let mut violations = Vec::new();
+        for (number, result) in numbers.iter().zip(results) {
             let entries = inner.entries.get(number).into_iter().flatten();
-            let standing: BTreeSet<u128> = entries.filter(|(_, entry)| entry.stands()).map(|(id, _)| id.0).collect();
+            let expected_ids: BTreeSet<u128> =
+                entries.filter(|(_, entry)| entry.is_active()).map(|(id, _)| id.0).collect();
             let on_list = active.is_some_and(|(_, list)| list.numbers.contains(number));
-            let shown: BTreeSet<u128> = seen.entries.iter().copied().collect();
-            let verdict = if standing.is_empty() && !on_list { SeenVerdict::Clear } else { SeenVerdict::Listed };
+            let actual_ids: BTreeSet<u128> = result.entries.iter().copied().collect();
+            let verdict = if expected_ids.is_empty() && !on_list { SimVerdict::Clear } else { SimVerdict::Listed };
             let versions: Vec<u64> = active.iter().map(|(version, _)| version.0).collect();
-            if (seen.verdict, &shown, seen.on_list) != (verdict, &standing, on_list) {
-                wrong.push(format!(
+            if (result.verdict, &actual_ids, result.on_list) != (verdict, &expected_ids, on_list) {
+                violations.push(format!(
                     "{}: {:?} with {} entries and list {}, expected {verdict:?} with {} and {on_list}",
                     number.to_u64(),
-                    seen.verdict,
-                    shown.len(),
-                    seen.on_list,
-                    standing.len()
+                    result.verdict,
+                    actual_ids.len(),
+                    result.on_list,
+                    expected_ids.len()
                 ));
-            } else if !seen.versions.iter().all(|version| versions.contains(version)) {
-                wrong.push(format!(
-                    "{}: judged by version {:?}, active is {versions:?}",
+            } else if !result.versions.iter().all(|version| versions.contains(version)) {
+                violations.push(format!(
+                    "{}: evaluated with version {:?}, but the active one is {versions:?}",
                     number.to_u64(),
-                    seen.versions
+                    result.versions
                 ));
             }
         }
-        wrong
+        violations
     }
 
-    /// What was wrong so far.
+    /// Returns the violations found so far.
     pub fn violations(&self) -> Vec<String> {
         self.inner.lock().violations.clone()
     }
 
-    /// What was done so far.
-    pub fn counts(&self) -> Counts {
+    /// Returns the operation totals so far.
+    pub fn counts(&self) -> OperationCounts {
         self.inner.lock().counts
     }
 }
 
-// === impl Entry ===
+// === impl SuppressionState ===
 
-impl Entry {
-    /// It was acknowledged, and nobody has begun to release it.
-    fn stands(&self) -> bool {
-        self.acknowledged.is_some() && self.release_called.is_none()
+impl SuppressionState {
+    /// Returns whether the suppression is acknowledged and its removal has not started.
+    fn is_active(&self) -> bool {
+        self.acked_at.is_some() && self.removal_started_at.is_none()
     }
 }
 
@@ -234,51 +242,60 @@ impl Inner {
         self.clock
     }
 
-    fn entry(&mut self, number: PhoneNumber, id: RequestId) -> &mut Entry {
+    fn entry(&mut self, number: PhoneNumber, id: RequestId) -> &mut SuppressionState {
         self.entries.entry(number).or_default().entry(id).or_default()
     }
 
-    /// A suppression that was acknowledged before the check began, and is not being released, must show.
-    fn lost(&self, number: PhoneNumber, begun: Begun, seen: &Seen) -> Option<String> {
+    /// Reports a suppression that is missing from `result`, although it was acknowledged before the check started and
+    /// is not being removed.
+    fn find_lost_suppression(&self, number: PhoneNumber, start: CheckStart, result: &SimCheckResult) -> Option<String> {
         let entries = self.entries.get(&number)?;
-        let owed = entries.iter().find(|(id, entry)| {
-            let acknowledged = entry.acknowledged.is_some_and(|at| at < begun.0);
-            acknowledged && entry.stands() && !seen.entries.contains(&id.0)
+        let missing = entries.iter().find(|(id, entry)| {
+            let acked_earlier = entry.acked_at.is_some_and(|at| at < start.0);
+            acked_earlier && entry.is_active() && !result.entries.contains(&id.0)
         });
-        let (id, _) = owed?;
-        let what =
-            if seen.verdict == SeenVerdict::Clear { "a false CLEAR" } else { "a suppression that does not show" };
-        Some(format!("{what}: {} was suppressed by {id} before the check began", number.to_u64()))
+        let (id, _) = missing?;
+        let kind = if result.verdict == SimVerdict::Clear { "a false CLEAR" } else { "a missing suppression" };
+        Some(format!("{kind}: {} was suppressed by {id} before the check started", number.to_u64()))
     }
 
-    /// All numbers of a check are judged by one version, and that one may answer.
-    fn mixed(&self, begun: Begun, numbers: &[PhoneNumber], answer: &[Seen]) -> Option<String> {
-        let acknowledged = self.lists.iter().rev().find(|(_, list)| list.acknowledged.is_some_and(|at| at < begun.0));
-        let since = acknowledged.map(|(version, _)| *version);
-        let may_answer: Vec<(&VersionId, &List)> =
-            self.lists.iter().filter(|(version, list)| list.called.is_some() && Some(**version) >= since).collect();
-        let judged: Vec<(&PhoneNumber, &Seen)> =
-            numbers.iter().zip(answer).filter(|(_, seen)| seen.verdict != SeenVerdict::Unavailable).collect();
-        let none_yet = since.is_none() && judged.iter().all(|(_, seen)| !seen.on_list && seen.versions.is_empty());
-        let explains = |version: &VersionId, list: &List| {
-            judged.iter().all(|(number, seen)| {
-                seen.on_list == list.numbers.contains(number) && seen.versions.iter().all(|by| *by == version.0)
+    /// Reports a violation unless a single version that could have been active during the check explains all results.
+    fn find_version_mismatch(
+        &self,
+        start: CheckStart,
+        numbers: &[PhoneNumber],
+        results: &[SimCheckResult],
+    ) -> Option<String> {
+        let last_acked = self.lists.iter().rev().find(|(_, list)| list.acked_at.is_some_and(|at| at < start.0));
+        let min_version = last_acked.map(|(version, _)| *version);
+        let candidates: Vec<(&VersionId, &ListVersion)> = self
+            .lists
+            .iter()
+            .filter(|(version, list)| list.activation_started_at.is_some() && Some(**version) >= min_version)
+            .collect();
+        let evaluated: Vec<(&PhoneNumber, &SimCheckResult)> =
+            numbers.iter().zip(results).filter(|(_, result)| result.verdict != SimVerdict::Unavailable).collect();
+        let no_list_yet =
+            min_version.is_none() && evaluated.iter().all(|(_, result)| !result.on_list && result.versions.is_empty());
+        let explains = |version: &VersionId, list: &ListVersion| {
+            evaluated.iter().all(|(number, result)| {
+                result.on_list == list.numbers.contains(number) && result.versions.iter().all(|used| *used == version.0)
             })
         };
-        if none_yet || may_answer.iter().any(|(version, list)| explains(version, list)) {
+        if no_list_yet || candidates.iter().any(|(version, list)| explains(version, list)) {
             return None;
         }
-        let versions: BTreeSet<&Vec<u64>> = judged.iter().map(|(_, seen)| &seen.versions).collect();
-        let may: Vec<u64> = may_answer.iter().map(|(version, _)| version.0).collect();
-        Some(format!("no one version explains the answer: it names {versions:?}, and {may:?} may answer"))
+        let versions: BTreeSet<&Vec<u64>> = evaluated.iter().map(|(_, result)| &result.versions).collect();
+        let candidate_ids: Vec<u64> = candidates.iter().map(|(version, _)| version.0).collect();
+        Some(format!("no single version explains the results: got {versions:?}, allowed {candidate_ids:?}"))
     }
 }
 
-fn letter(verdict: SeenVerdict) -> char {
+fn verdict_letter(verdict: SimVerdict) -> char {
     match verdict {
-        SeenVerdict::Clear => 'C',
-        SeenVerdict::Listed => 'L',
-        SeenVerdict::Uncovered => 'u',
-        SeenVerdict::Unavailable => '?',
+        SimVerdict::Clear => 'C',
+        SimVerdict::Listed => 'L',
+        SimVerdict::Uncovered => 'u',
+        SimVerdict::Unavailable => '?',
     }
 }

@@ -1,7 +1,7 @@
-//! Calls over datagrams: each message is delayed, lost or cut off on its own, and nothing is sent again by the network.
+//! RPC over simulated datagrams. Each message can be delayed or dropped independently, and nothing is retransmitted.
 //!
-//! That is harsher than TCP, over which the product's calls go: an answer can be lost alone, and calls overtake each
-//! other. Every call has a limit.
+//! This is harsher than the TCP connections used in production: a single response can be lost, and requests can be
+//! reordered. Every call has a timeout.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -20,70 +20,69 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 use turmoil::net::UdpSocket;
 
-use crate::raft::Rt;
+use crate::raft::SimRuntime;
 use crate::trace::Trace;
 
-/// Where every host listens.
+/// The UDP port that every host listens on.
 const PORT: u16 = 9_000;
-/// Largest message, bytes.
-const MESSAGE_BYTES: usize = 1 << 20;
+const MAX_MESSAGE_BYTES: usize = 1 << 20;
 
-/// A host's end of the network. Clones are the same end.
+/// A shared handle to a host's network endpoint.
 #[derive(Clone)]
-pub struct Port {
+pub struct Endpoint {
     inner: Arc<Inner>,
 }
 
 struct Inner {
     name: String,
-    /// Held by a task of the host: it ends with the host's life, whoever else still knows this port.
+    /// A task on the host owns the socket, so a crash closes it even if clones of the endpoint survive.
     socket: Weak<UdpSocket>,
     trace: Trace,
-    next: AtomicU64,
-    waiting: Mutex<BTreeMap<u64, oneshot::Sender<Answered>>>,
+    next_call_id: AtomicU64,
+    pending: Mutex<BTreeMap<u64, oneshot::Sender<CallResult>>>,
 }
 
-type Answered = Result<Vec<u8>, String>;
+type CallResult = Result<Vec<u8>, String>;
 
-/// What answers the calls to a host.
-pub type Handler = Arc<dyn Fn(String, Vec<u8>) -> Pin<Box<dyn Future<Output = Answered> + Send>> + Send + Sync>;
+/// Handles an incoming request, given its path and body.
+pub type Handler = Arc<dyn Fn(String, Vec<u8>) -> Pin<Box<dyn Future<Output = CallResult> + Send>> + Send + Sync>;
 
 #[derive(Serialize, Deserialize)]
 enum Frame {
     Call { id: u64, path: String, body: Vec<u8> },
-    Answer { id: u64, body: Answered },
+    Answer { id: u64, body: CallResult },
 }
 
-/// No answer.
+/// A failed RPC.
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
-    /// None came in time: it may have been done.
-    #[error("no answer in time")]
+    /// No response arrived in time. The request may have been executed.
+    #[error("the request timed out")]
     TimedOut,
-    /// Refused: not done.
+    /// The peer's handler returned an error.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
 }
 
-// === impl Port ===
+// === impl Endpoint ===
 
-impl Port {
-    /// Opens the port of the host that this runs on. `life` tells its lives apart, so that no answer to an earlier one is
-    /// taken for an answer to this one.
-    pub async fn open(name: &str, life: u64, trace: Trace) -> io::Result<Port> {
+impl Endpoint {
+    /// Opens the current host's endpoint. The boot count `boot` is part of every call ID, so that a response to a
+    /// request from before a restart is never matched to a new request.
+    pub async fn open(name: &str, boot: u64, trace: Trace) -> io::Result<Endpoint> {
         let socket = Arc::new(UdpSocket::bind(("0.0.0.0", PORT)).await?);
         let inner = Inner {
             name: name.to_owned(),
             socket: Arc::downgrade(&socket),
             trace,
-            next: AtomicU64::new(life << 32),
-            waiting: Mutex::default(),
+            next_call_id: AtomicU64::new(boot << 32),
+            pending: Mutex::default(),
         };
-        drop(Rt::spawn(async move {
+        drop(SimRuntime::spawn(async move {
             let _socket = socket;
             std::future::pending::<()>().await;
         }));
-        Ok(Port { inner: Arc::new(inner) })
+        Ok(Endpoint { inner: Arc::new(inner) })
     }
 
     /// The host's name.
@@ -91,49 +90,49 @@ impl Port {
         &self.inner.name
     }
 
-    /// Calls another host.
+    /// Sends a request to the host named `to`, and waits up to `limit` for the response.
     pub async fn call(&self, to: &str, path: &str, body: Vec<u8>, limit: Duration) -> Result<Vec<u8>, CallError> {
-        let id = self.inner.next.fetch_add(1, Ordering::Relaxed);
+        let id = self.inner.next_call_id.fetch_add(1, Ordering::Relaxed);
         let (tx, rx) = oneshot::channel();
-        self.inner.waiting.lock().insert(id, tx);
-        let _waiting = Waiting { port: self, id };
+        self.inner.pending.lock().insert(id, tx);
+        let _guard = PendingCallGuard { endpoint: self, id };
         let to = SocketAddr::new(turmoil::lookup(to), PORT);
         self.send(to, &Frame::Call { id, path: path.to_owned(), body }).await;
         match timeout(limit, rx).await {
-            Ok(Ok(answered)) => answered.map_err(CallError::Refused),
+            Ok(Ok(result)) => result.map_err(CallError::Rejected),
             Ok(Err(_)) | Err(_) => Err(CallError::TimedOut),
         }
     }
 
-    /// Answers calls, for ever.
+    /// Receives messages forever, passing requests to `handler` and responses to their pending calls.
     pub async fn serve(&self, handler: Handler) -> io::Result<()> {
-        let mut buffer = vec![0; MESSAGE_BYTES];
+        let mut buffer = vec![0; MAX_MESSAGE_BYTES];
         let socket = self.inner.socket.upgrade().ok_or(io::ErrorKind::NotConnected)?;
         loop {
             let (length, from) = socket.recv_from(&mut buffer).await?;
             let bytes = &buffer[..length];
-            self.inner.trace.bytes(bytes);
+            self.inner.trace.hash_bytes(bytes);
             match codec::decode(bytes).map_err(io::Error::other)? {
                 Frame::Answer { id, body } => {
-                    // Whoever asked may have given up.
-                    if let Some(waiting) = self.inner.waiting.lock().remove(&id) {
-                        let _ = waiting.send(body);
+                    // The call may have timed out or been canceled.
+                    if let Some(sender) = self.inner.pending.lock().remove(&id) {
+                        let _ = sender.send(body);
                     }
                 }
                 Frame::Call { id, path, body } => {
-                    let answer = handler(path, body);
-                    let port = self.clone();
-                    drop(Rt::spawn(async move {
-                        let body = answer.await;
-                        // The sender's port is the one that it listens on.
-                        port.send(from, &Frame::Answer { id, body }).await;
+                    let response = handler(path, body);
+                    let endpoint = self.clone();
+                    drop(SimRuntime::spawn(async move {
+                        let body = response.await;
+                        // Hosts send from their listening port, so `from` is the reply address.
+                        endpoint.send(from, &Frame::Answer { id, body }).await;
                     }));
                 }
             }
         }
     }
 
-    /// A message that cannot be sent is a lost one.
+    /// Treats a send error as message loss.
     async fn send(&self, to: SocketAddr, frame: &Frame) {
         if let Some(socket) = self.inner.socket.upgrade() {
             let _ = socket.send_to(&codec::encode(frame), to).await;
@@ -141,14 +140,14 @@ impl Port {
     }
 }
 
-/// Forgets a call that nobody waits for any more.
-struct Waiting<'a> {
-    port: &'a Port,
+/// Removes a call from the pending map when it completes or is canceled.
+struct PendingCallGuard<'a> {
+    endpoint: &'a Endpoint,
     id: u64,
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for PendingCallGuard<'_> {
     fn drop(&mut self) {
-        self.port.inner.waiting.lock().remove(&self.id);
+        self.endpoint.inner.pending.lock().remove(&self.id);
     }
 }

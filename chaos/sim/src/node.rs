@@ -1,8 +1,8 @@
-//! A storage node: joins, follows the catalog, and runs the replicas that it is told to.
+//! A simulated storage node: joins the cluster, polls the catalog, and runs the replicas assigned to it.
 //!
-//! The rules of starting and deleting replicas are those of `dnc_node`'s hosting: a placement is on disk before its
-//! replica starts, only a catalog newer than the one that placed a replica deletes it, and who is on the way into a
-//! group waits to be taken in.
+//! Replicas start and stop by the same rules as in `dnc_node`'s hosting module. A placement is durable before its
+//! replica starts, only a catalog newer than the one that placed a replica can delete it, and an incoming replica waits
+//! to be added to its group.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,25 +15,25 @@ use dnc_core::ids::{NodeId, ShardId};
 use dnc_core::release::Release;
 use dnc_meta_client::CatalogCache;
 use dnc_node::shard::Shard;
-use dnc_node::wanted;
+use dnc_node::wanted_versions;
 use dnc_proto::internal::node_service_server::NodeServiceServer;
 use openraft_rt::AsyncRuntime;
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 
-use crate::disk::Write;
+use crate::disk::DiskWrite;
 use crate::net::Handler;
-use crate::raft::{Host, Peers, Rt};
-use crate::service::Service;
-use crate::world::{Running, World};
-use crate::{follow, note, rpc};
+use crate::raft::{Host, PeerResolver, SimRuntime};
+use crate::service::SimNodeService;
+use crate::world::{RunningReplica, World};
+use crate::{meta_client, note, rpc};
 
-/// It is looked at this often whether all is as it should be; a newer catalog is looked at at once.
-const TICK: Duration = Duration::from_millis(250);
-/// Time for one try to join.
-const JOIN: Duration = Duration::from_secs(3);
+/// How often the node reconciles its replicas with the catalog. A newer catalog triggers this immediately.
+const RECONCILE_INTERVAL: Duration = Duration::from_millis(250);
+/// The timeout for one attempt to join.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A node in one of its lives. Clones are the same.
+/// A shared handle to a running node. A restart creates a new one.
 #[derive(Clone)]
 pub struct Node {
     inner: Arc<Inner>,
@@ -43,48 +43,48 @@ struct Inner {
     host: Host,
     id: NodeId,
     cache: CatalogCache,
-    replicas: Mutex<BTreeMap<ShardId, Running>>,
+    replicas: Mutex<BTreeMap<ShardId, RunningReplica>>,
 }
 
-/// The host of a node.
-pub fn name(ordinal: u32) -> String {
+/// Returns the host name of a node.
+pub fn host_name(ordinal: u32) -> String {
     format!("n{ordinal}")
 }
 
 /// The Raft group of a shard.
-pub fn group_of(shard: ShardId) -> GroupId {
+pub fn group_id(shard: ShardId) -> GroupId {
     GroupId(u64::from(shard.0) + 1)
 }
 
-/// One life of a node. In its first it joins only after `joins_after`.
-pub async fn run(world: World, ordinal: u32, joins_after: Duration) -> anyhow::Result<()> {
-    let host = world.host(&name(ordinal)).await?;
+/// Runs a node from boot until its host crashes. A node that has never joined waits until the simulated time `join_at`.
+pub async fn run(world: World, ordinal: u32, join_at: Duration) -> anyhow::Result<()> {
+    let host = world.boot_host(&host_name(ordinal)).await?;
     let cache = CatalogCache::new();
-    let (kept, before) = host.disk().read(|content| (content.catalog.clone(), content.node));
-    if let Ok(catalog) = codec::decode::<Catalog>(&kept) {
+    let (stored_catalog, stored_id) = host.disk().read(|state| (state.catalog.clone(), state.node));
+    if let Ok(catalog) = codec::decode::<Catalog>(&stored_catalog) {
         cache.offer(catalog)?;
     }
     let started = turmoil::sim_elapsed().unwrap_or_default();
-    if before.is_none() && started < joins_after {
-        sleep(joins_after - started).await;
+    if stored_id.is_none() && started < join_at {
+        sleep(join_at - started).await;
     }
-    let closed: Handler = Arc::new(|_, _| Box::pin(async { Err("this node has not joined yet".to_owned()) }));
-    let (hears, keeps) = (host.clone(), host.clone());
-    let follows = async {
-        let keep = |catalog: &Catalog| {
-            keeps.disk().write(Write::Catalog(codec::encode(catalog)));
+    let reject_all: Handler = Arc::new(|_, _| Box::pin(async { Err("this node has not joined yet".to_owned()) }));
+    let (network_host, disk_host) = (host.clone(), host.clone());
+    let poll_catalog = async {
+        let persist = |catalog: &Catalog| {
+            disk_host.disk().write(DiskWrite::Catalog(codec::encode(catalog)));
         };
-        follow::follow(hears.port(), hears.dice(), &cache, keep).await;
+        meta_client::poll_catalog(network_host.endpoint(), network_host.rng(), &cache, persist).await;
     };
-    let lives = async {
+    let join_and_serve = async {
         let id = tokio::select! {
             biased;
             id = join(&host, ordinal) => id,
-            served = host.port().serve(closed) => return Ok(served?),
+            result = host.endpoint().serve(reject_all) => return Ok(result?),
         };
-        if before != Some(id) {
-            host.disk().write(Write::Node(id));
-            host.flushed().await;
+        if stored_id != Some(id) {
+            host.disk().write(DiskWrite::Node(id));
+            host.flush().await;
         }
         note!(world.trace(), host.name(), "is node {id}");
         let node = Node {
@@ -92,65 +92,67 @@ pub async fn run(world: World, ordinal: u32, joins_after: Duration) -> anyhow::R
         };
         tokio::select! {
             biased;
-            served = host.port().serve(node.handler()) => Ok(served?),
-            () = node.hold() => Ok::<_, anyhow::Error>(()),
+            result = host.endpoint().serve(node.handler()) => Ok(result?),
+            () = node.reconcile_loop() => Ok::<_, anyhow::Error>(()),
         }
     };
     tokio::select! {
         biased;
-        lived = lives => lived,
-        () = follows => Ok(()),
+        exit = join_and_serve => exit,
+        () = poll_catalog => Ok(()),
     }
 }
 
-/// Says who this is, until the meta group has said which node that makes.
+/// Registers with the meta group, retrying until it returns the node's ID.
 async fn join(host: &Host, ordinal: u32) -> NodeId {
-    let address = |port: u16| format!("{}:{port}", name(ordinal));
+    let address = |port: u16| format!("{}:{port}", host_name(ordinal));
     let change = Change::RegisterNode {
         incarnation: u128::from(ordinal),
         addresses: NodeAddresses { service: address(1), raft: address(2) },
         zone: format!("z{ordinal}"),
-        runs: Release::ours(),
+        release: Release::current(),
     };
     loop {
-        if let Ok(Decision::Node { id, .. }) = follow::propose(host.port(), host.dice(), &change, JOIN).await {
+        if let Ok(Decision::Node { id, .. }) =
+            meta_client::propose(host.endpoint(), host.rng(), &change, JOIN_TIMEOUT).await
+        {
             return id;
         }
-        sleep(host.dice().time(TICK, TICK * 4)).await;
+        sleep(host.rng().duration(RECONCILE_INTERVAL, RECONCILE_INTERVAL * 4)).await;
     }
 }
 
 // === impl Node ===
 
 impl Node {
-    /// Its host.
+    /// The simulated host that runs this node.
     pub fn host(&self) -> &Host {
         &self.inner.host
     }
 
-    /// Its id.
+    /// The ID that the meta group assigned.
     pub fn id(&self) -> NodeId {
         self.inner.id
     }
 
-    /// The catalog as it knows it.
+    /// The node's copy of the catalog.
     pub fn cache(&self) -> &CatalogCache {
         &self.inner.cache
     }
 
-    /// A replica that runs here.
-    pub fn replica(&self, shard: ShardId) -> Option<Running> {
+    /// Returns the local replica of `shard`, if it is running.
+    pub fn replica(&self, shard: ShardId) -> Option<RunningReplica> {
         self.inner.replicas.lock().get(&shard).cloned()
     }
 
-    /// All replicas that run here.
-    pub fn replicas(&self) -> Vec<Running> {
+    /// Returns all running local replicas.
+    pub fn replicas(&self) -> Vec<RunningReplica> {
         self.inner.replicas.lock().values().cloned().collect()
     }
 
-    /// The revision of the catalog that placed a replica here.
-    pub fn placed(&self, shard: ShardId) -> u64 {
-        self.host().disk().read(|content| content.placed.get(&shard).copied().unwrap_or(0))
+    /// Returns the catalog revision that placed `shard` on this node, or 0 if there is none.
+    pub fn placement_revision(&self, shard: ShardId) -> u64 {
+        self.host().disk().read(|state| state.placements.get(&shard).copied().unwrap_or(0))
     }
 
     fn handler(&self) -> Handler {
@@ -158,59 +160,62 @@ impl Node {
         Arc::new(move |path, body| {
             let node = node.clone();
             Box::pin(async move {
-                if path.starts_with(rpc::PREFIX) {
-                    let server = NodeServiceServer::new(Service::new(node));
+                if path.starts_with(rpc::PATH_PREFIX) {
+                    let server = NodeServiceServer::new(SimNodeService::new(node));
                     rpc::serve(server, &path, &body).await
                 } else {
-                    node.host().answer(&path, body).await
+                    node.host().handle_rpc(&path, body).await
                 }
             })
         })
     }
 
-    /// Keeps to what the catalog says, for ever.
-    async fn hold(&self) {
+    /// Keeps the local replicas in line with the catalog, forever.
+    async fn reconcile_loop(&self) {
         let mut revisions = self.cache().subscribe();
         loop {
-            let _ = timeout(TICK, revisions.changed()).await;
-            let known = self.cache().get();
-            if known.catalog.shard_map.shards() > 0 {
-                self.follow(&known.catalog).await;
+            let _ = timeout(RECONCILE_INTERVAL, revisions.changed()).await;
+            let snapshot = self.cache().get();
+            if snapshot.catalog.shard_map.shards() > 0 {
+                self.reconcile(&snapshot.catalog).await;
             }
         }
     }
 
-    async fn follow(&self, catalog: &Catalog) {
+    async fn reconcile(&self, catalog: &Catalog) {
         let disk = self.host().disk();
         let hosted = catalog.hosted_by(self.id());
-        let moving_in = catalog.moves.plan.as_ref().map_or(0, |plan| plan.since);
+        let plan_revision = catalog.moves.plan.as_ref().map_or(0, |plan| plan.since);
         for shard in &hosted {
-            let needed = if catalog.incoming(*shard) == Some(self.id()) { moving_in } else { 0 };
-            let placed = disk.read(|content| content.placed.get(shard).copied());
-            if placed.is_none_or(|placed| placed < needed) {
-                disk.write(Write::Place(*shard, catalog.revision));
-                self.host().flushed().await;
+            let min_revision = if catalog.incoming(*shard) == Some(self.id()) { plan_revision } else { 0 };
+            let placed = disk.read(|state| state.placements.get(shard).copied());
+            if placed.is_none_or(|placed| placed < min_revision) {
+                disk.write(DiskWrite::AddPlacement(*shard, catalog.revision));
+                self.host().flush().await;
             }
-            let running = self.replica(*shard);
-            if let Some(why) = running.as_ref().and_then(|running| running.group.failure()) {
-                note!(self.host().world().trace(), self.host().name(), "shard {shard} failed: {why}");
-                self.host().world().watch().broken(format!("shard {shard} on {} failed: {why}", self.host().name()));
+            let replica = self.replica(*shard);
+            if let Some(error) = replica.as_ref().and_then(|replica| replica.group.failure()) {
+                note!(self.host().world().trace(), self.host().name(), "shard {shard} failed: {error}");
+                self.host()
+                    .world()
+                    .invariants()
+                    .report_violation(format!("shard {shard} on {} failed: {error}", self.host().name()));
                 self.stop(*shard).await;
             }
             match self.replica(*shard) {
                 None => self.start(*shard, catalog).await,
-                Some(running) => drop(running.shard.want(wanted(catalog))),
+                Some(replica) => drop(replica.shard.set_wanted_versions(wanted_versions(catalog))),
             }
         }
         let placed: Vec<(ShardId, u64)> =
-            disk.read(|content| content.placed.iter().map(|(shard, at)| (*shard, *at)).collect());
-        for (shard, at) in placed {
-            if at < catalog.revision && !hosted.contains(&shard) {
+            disk.read(|state| state.placements.iter().map(|(shard, revision)| (*shard, *revision)).collect());
+        for (shard, revision) in placed {
+            if revision < catalog.revision && !hosted.contains(&shard) {
                 self.stop(shard).await;
-                disk.write(Write::Discard(group_of(shard)));
-                self.host().flushed().await;
-                disk.write(Write::Forget(shard));
-                self.host().flushed().await;
+                disk.write(DiskWrite::Discard(group_id(shard)));
+                self.host().flush().await;
+                disk.write(DiskWrite::RemovePlacement(shard));
+                self.host().flush().await;
                 note!(self.host().world().trace(), self.host().name(), "shard {shard} has moved away");
             }
         }
@@ -219,30 +224,33 @@ impl Node {
     async fn start(&self, id: ShardId, catalog: &Catalog) {
         let shard = Shard::new(id, catalog.shard_map.shards());
         let cache = self.cache().clone();
-        let peers: Peers = Arc::new(move |node| {
-            let known = cache.get();
-            let raft = &known.catalog.nodes.get(&node)?.addresses.raft;
+        let peers: PeerResolver = Arc::new(move |node| {
+            let snapshot = cache.get();
+            let raft = &snapshot.catalog.nodes.get(&node)?.addresses.raft;
             raft.split(':').next().map(str::to_owned)
         });
-        let told = shard.want(wanted(catalog));
-        let started = self.host().start(group_of(id), self.id(), shard.clone(), peers).await;
-        let (Ok(()), Ok(group)) = (told, started) else {
-            self.host().world().watch().broken(format!("shard {id} on {} does not start", self.host().name()));
+        let want_result = shard.set_wanted_versions(wanted_versions(catalog));
+        let start_result = self.host().start(group_id(id), self.id(), shard.clone(), peers).await;
+        let (Ok(()), Ok(group)) = (want_result, start_result) else {
+            self.host()
+                .world()
+                .invariants()
+                .report_violation(format!("shard {id} on {} failed to start", self.host().name()));
             return;
         };
-        let running = Running { group: group.clone(), shard };
-        self.host().world().runs(self.host().name(), running.clone());
-        self.inner.replicas.lock().insert(id, running);
+        let replica = RunningReplica { group: group.clone(), shard };
+        self.host().world().register_replica(self.host().name(), replica.clone());
+        self.inner.replicas.lock().insert(id, replica);
         let voters: BTreeSet<NodeId> = catalog.shard_map.replicas(id).iter().copied().collect();
         if !catalog.moves.moved.contains(&id) && voters.contains(&self.id()) {
-            drop(Rt::spawn(async move { group.initialize(voters).await }));
+            drop(SimRuntime::spawn(async move { group.initialize(voters).await }));
         }
     }
 
     async fn stop(&self, shard: ShardId) {
-        self.host().world().stops(self.host().name(), group_of(shard));
+        self.host().world().unregister_replica(self.host().name(), group_id(shard));
         if self.inner.replicas.lock().remove(&shard).is_some() {
-            self.host().stop(group_of(shard)).await;
+            self.host().stop(group_id(shard)).await;
         }
     }
 }

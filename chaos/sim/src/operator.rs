@@ -1,11 +1,11 @@
-//! An operator: drains nodes and lets them serve again, has replicas moved, and changes their mind.
+//! A simulated operator that randomly drains nodes, returns them to service, and starts and cancels rebalances.
 //!
-//! Which moves are made is the product's planner's word.
+//! The production planner chooses the replica moves.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use dnc_core::catalog::{Catalog, Change, Duty, Purpose};
+use dnc_core::catalog::{Catalog, Change, NodeMode, PlanInfo};
 use dnc_core::ids::RequestId;
 use dnc_core::moving::plan;
 use dnc_meta_client::CatalogCache;
@@ -13,54 +13,52 @@ use rand::Rng;
 use rand::seq::IteratorRandom;
 use tokio::time::sleep;
 
-use crate::client::Caller;
+use crate::client::RouterClient;
 use crate::world::{World, now_ms};
-use crate::{follow, note};
+use crate::{meta_client, note};
 
-/// Time for one proposal.
-const PROPOSE: Duration = Duration::from_secs(3);
-/// What the operator is called.
-const NAME: &str = "ops";
+const PROPOSE_TIMEOUT: Duration = Duration::from_secs(3);
+const HOST_NAME: &str = "ops";
 
-/// Works until all is healed.
+/// Proposes random changes until all faults have healed.
 pub async fn run(world: World) -> anyhow::Result<()> {
-    let _work = world.works();
-    let caller = Caller::open(&world, NAME).await?;
+    let _guard = world.register_client();
+    let client = RouterClient::open(&world, HOST_NAME).await?;
     let cache = CatalogCache::new();
-    let works = async {
+    let operate = async {
         while !world.is_healed() {
-            sleep(caller.dice().time(Duration::from_millis(300), Duration::from_millis(1_800))).await;
-            let known = cache.get();
-            if let Some(change) = next(&caller, &known.catalog) {
-                let decided = follow::propose(caller.port(), caller.dice(), &change, PROPOSE).await;
-                note!(world.trace(), NAME, "{change:?} -> {decided:?}");
+            sleep(client.rng().duration(Duration::from_millis(300), Duration::from_millis(1_800))).await;
+            let snapshot = cache.get();
+            if let Some(change) = next_change(&client, &snapshot.catalog) {
+                let result = meta_client::propose(client.endpoint(), client.rng(), &change, PROPOSE_TIMEOUT).await;
+                note!(world.trace(), HOST_NAME, "{change:?} -> {result:?}");
             }
         }
     };
     tokio::select! {
         biased;
-        () = works => {}
-        () = follow::follow(caller.port(), caller.dice(), &cache, |_| ()) => {}
+        () = operate => {}
+        () = meta_client::poll_catalog(client.endpoint(), client.rng(), &cache, |_| ()) => {}
     }
     Ok(())
 }
 
-fn next(caller: &Caller, catalog: &Catalog) -> Option<Change> {
+fn next_change(client: &RouterClient, catalog: &Catalog) -> Option<Change> {
     if catalog.shard_map.shards() == 0 {
         return None;
     }
-    let dice = caller.dice();
-    if let Some(running) = &catalog.moves.plan {
-        let changes_mind = dice.draw(|rng| rng.random_bool(0.15)) && !running.cancelled;
-        return changes_mind.then_some(Change::CancelPlan { id: running.id });
+    let rng = client.rng();
+    if let Some(current_plan) = &catalog.moves.plan {
+        let should_cancel = rng.draw(|rng| rng.random_bool(0.15)) && !current_plan.cancelled;
+        return should_cancel.then_some(Change::CancelPlan { id: current_plan.id });
     }
-    if dice.draw(|rng| rng.random_bool(0.5)) {
-        let node = dice.draw(|rng| catalog.nodes.keys().copied().choose(rng))?;
-        let duty = if catalog.duty(node) == Duty::Serving { Duty::Draining } else { Duty::Serving };
-        return Some(Change::SetDuty { node, duty });
+    if rng.draw(|rng| rng.random_bool(0.5)) {
+        let node = rng.draw(|rng| catalog.nodes.keys().copied().choose(rng))?;
+        let mode = if catalog.node_mode(node) == NodeMode::Serving { NodeMode::Draining } else { NodeMode::Serving };
+        return Some(Change::SetNodeMode { node, mode });
     }
-    let sites = plan::sites(catalog, &BTreeSet::new());
-    let moves = plan::plan(&catalog.shard_map.replicas, &sites).ok().filter(|moves| !moves.is_empty())?;
-    let purpose = Purpose { why: "the operator says so".to_owned(), throttle: 0, made_ms: now_ms() };
-    Some(Change::AdoptPlan { id: RequestId(dice.draw(|rng| rng.random())), purpose, moves })
+    let nodes = plan::plan_nodes(catalog, &BTreeSet::new());
+    let moves = plan::plan(&catalog.shard_map.replicas, &nodes).ok().filter(|moves| !moves.is_empty())?;
+    let purpose = PlanInfo { reason: "the operator says so".to_owned(), throttle: 0, made_ms: now_ms() };
+    Some(Change::AdoptPlan { id: RequestId(rng.draw(|rng| rng.random())), purpose, moves })
 }

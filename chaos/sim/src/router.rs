@@ -1,18 +1,18 @@
-//! A router: the product's way to the shards, behind a door of the simulation's own.
+//! A simulated router: the production shard client behind a minimal, simulator-specific API.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use dnc_cluster::{BarrierError, NodeReplicas, NodeVersionStatus, NodeWarmed, QueryError, WriteError};
+use dnc_cluster::{BarrierError, NodeReplicas, NodeVersionStatus, NodeWarmResult, QueryError, WriteError};
 use dnc_cluster::{Cluster, ClusterClient};
 use dnc_core::catalog::{Change, Decision};
 use dnc_core::codec;
 use dnc_core::command::{ShardCommand, ShardReply};
 use dnc_core::ids::{RegistryId, ShardId, VersionId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::query::{ShardAnswer, ShardQuery};
+use dnc_core::query::{QueryResponse, ShardQuery};
 use dnc_core::tenant::DEFAULT_TENANT_ID;
-use dnc_core::verdict::{CallScope, Cause, Judgement, Verdict};
+use dnc_core::verdict::{CallScope, Cause, Evaluation, Verdict};
 use dnc_meta_client::{CatalogCache, MetaClient, ProposeError, VoterChange};
 use dnc_proto::internal::VotersResponse;
 use dnc_read::route::{CheckResults, Environment, ReadPolicy, ShardClient};
@@ -22,107 +22,109 @@ use tokio::time::Instant;
 use crate::net::Handler;
 use crate::raft::Host;
 use crate::world::{World, now};
-use crate::{follow, lists, rpc};
+use crate::{lists, meta_client, rpc};
 
-/// The deadline of a check, as in the product.
-pub const CHECK: Duration = Duration::from_secs(1);
-/// The deadline of a write.
-pub const WRITE: Duration = Duration::from_secs(3);
-/// A further replica is asked after this, as in the product.
-const HEDGE: Duration = Duration::from_millis(15);
+/// The timeout for a check, as in production.
+pub const CHECK_TIMEOUT: Duration = Duration::from_secs(1);
+/// The timeout for a shard write.
+pub const WRITE_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a read waits before it also queries another replica, as in production.
+const HEDGE_DELAY: Duration = Duration::from_millis(15);
 
-/// What checks numbers.
-pub const CHECKS: &str = "client/check";
-/// What writes a command to a number's shard.
-pub const WRITES: &str = "client/write";
-/// What loads a version of a list and makes it active.
-pub const LOADS: &str = "client/load";
+/// The RPC path for checking numbers.
+pub const CHECK_PATH: &str = "client/check";
+/// The RPC path for writing a command to a number's shard.
+pub const WRITE_PATH: &str = "client/write";
+/// The RPC path for importing and activating a list version.
+pub const IMPORT_PATH: &str = "client/load";
 
-/// A judged number, as much of it as the model looks at.
+/// The parts of one number's check result that the model validates.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Seen {
-    /// The verdict.
-    pub verdict: SeenVerdict,
-    /// The versions of lists that speak for it.
+pub struct SimCheckResult {
+    /// Whether the number may be called.
+    pub verdict: SimVerdict,
+    /// The list versions that the verdict is based on.
     pub versions: Vec<u64>,
-    /// Whether a list lists it.
+    /// Whether an imported list contains the number.
     pub on_list: bool,
-    /// The suppressions that list it.
+    /// The IDs of the number's suppressions.
     pub entries: Vec<u128>,
 }
 
 /// A verdict on the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum SeenVerdict {
-    /// It may be called.
+pub enum SimVerdict {
+    /// The number may be called.
     Clear,
-    /// It is listed.
+    /// The number is on a list or suppressed.
     Listed,
-    /// No list covers it, or one that is too old.
+    /// No current list covers the number.
     Uncovered,
-    /// Too few replicas answered.
+    /// Too few replicas responded.
     Unavailable,
 }
 
-/// The router's cluster: its route, with proposals over the simulated network.
+/// A [`Cluster`] that delegates to the production client, but sends catalog proposals through the simulator's meta
+/// client.
 #[derive(Clone)]
-pub struct Reach {
-    route: ClusterClient,
+pub struct SimRouter {
+    client: ClusterClient,
     host: Host,
 }
 
-/// The host of a router.
-pub fn name(ordinal: u32) -> String {
+/// Returns the host name of a router.
+pub fn host_name(ordinal: u32) -> String {
     format!("r{ordinal}")
 }
 
-/// One life of a router.
+/// Runs a router from boot until its host crashes.
 pub async fn run(world: World, ordinal: u32) -> anyhow::Result<()> {
-    let host = world.host(&name(ordinal)).await?;
+    let host = world.boot_host(&host_name(ordinal)).await?;
     let cache = CatalogCache::new();
-    let around = Environment { dial: rpc::dial(host.port().clone()), now: || Some(now()) };
-    let route = ShardClient::within(
-        around,
+    let environment = Environment { dial: rpc::connector(host.endpoint().clone()), now: || Some(now()) };
+    let client = ShardClient::with_environment(
+        environment,
         MetaClient::new(Vec::new()),
         cache.clone(),
-        ReadPolicy { hedge: HEDGE, leases: true },
+        ReadPolicy { hedge: HEDGE_DELAY, leases: true },
     );
-    let reach = Reach { route: route.into(), host: host.clone() };
+    let router = SimRouter { client: client.into(), host: host.clone() };
     tokio::select! {
         biased;
-        served = host.port().serve(handler(reach)) => Ok(served?),
-        () = follow::follow(host.port(), host.dice(), &cache, |_| ()) => Ok(()),
+        result = host.endpoint().serve(handler(router)) => Ok(result?),
+        () = meta_client::poll_catalog(host.endpoint(), host.rng(), &cache, |_| ()) => Ok(()),
     }
 }
 
-fn handler(reach: Reach) -> Handler {
+fn handler(router: SimRouter) -> Handler {
     Arc::new(move |path, body| {
-        let reach = reach.clone();
+        let router = router.clone();
         Box::pin(async move {
             let malformed = |error: codec::CodecError| error.to_string();
             match path.as_str() {
-                CHECKS => {
+                CHECK_PATH => {
                     let numbers: Vec<PhoneNumber> = codec::decode(&body).map_err(malformed)?;
-                    let asker = CallScope { tenant: DEFAULT_TENANT_ID, brand: None, campaign: None };
-                    let checked = reach.route.check(&numbers, &asker, "", Instant::now() + CHECK).await;
-                    let judged = (0..numbers.len()).filter_map(|at| checked.judgements.get(at));
-                    let seen: Vec<Seen> = judged.map(|judged| seen(judged.judgement())).collect();
-                    Ok(codec::encode(&seen))
+                    let scope = CallScope { tenant: DEFAULT_TENANT_ID, brand: None, campaign: None };
+                    let results = router.client.check(&numbers, &scope, "", Instant::now() + CHECK_TIMEOUT).await;
+                    let evaluated = (0..numbers.len()).filter_map(|index| results.evaluations.get(index));
+                    let response: Vec<SimCheckResult> =
+                        evaluated.map(|evaluated| to_check_result(evaluated.evaluation())).collect();
+                    Ok(codec::encode(&response))
                 }
-                WRITES => {
+                WRITE_PATH => {
                     let (number, command): (PhoneNumber, Vec<u8>) = codec::decode(&body).map_err(malformed)?;
                     let command: ShardCommand = codec::decode(&command).map_err(malformed)?;
-                    let shards = reach.known().catalog.shard_map.shards();
+                    let shards = router.snapshot().catalog.shard_map.shards();
                     if shards == 0 {
                         return Err("the shards are not placed yet".to_owned());
                     }
                     let shard = ShardId(number.block().shard(shards));
-                    let written = reach.write(shard, &command, Instant::now() + WRITE).await;
-                    written.map(|reply| codec::encode(&reply)).map_err(|error| error.to_string())
+                    let result = router.write(shard, &command, Instant::now() + WRITE_TIMEOUT).await;
+                    result.map(|reply| codec::encode(&reply)).map_err(|error| error.to_string())
                 }
-                LOADS => {
-                    let load: lists::Load = codec::decode(&body).map_err(malformed)?;
-                    lists::load(&reach, &load).await.map(|()| Vec::new()).map_err(|error| format!("{error:#}"))
+                IMPORT_PATH => {
+                    let request: lists::ImportRequest = codec::decode(&body).map_err(malformed)?;
+                    lists::import(&router, &request).await.map(|()| Vec::new()).map_err(|error| format!("{error:#}"))
                 }
                 _ => Err("a malformed call".to_owned()),
             }
@@ -130,57 +132,57 @@ fn handler(reach: Reach) -> Handler {
     })
 }
 
-fn seen(judgement: &Judgement) -> Seen {
-    let verdict = match judgement.verdict {
-        Verdict::Clear => SeenVerdict::Clear,
-        Verdict::Listed => SeenVerdict::Listed,
+fn to_check_result(evaluation: &Evaluation) -> SimCheckResult {
+    let verdict = match evaluation.verdict {
+        Verdict::Clear => SimVerdict::Clear,
+        Verdict::Listed => SimVerdict::Listed,
         Verdict::Unknown(
             Cause::NotCovered | Cause::Stale | Cause::Restored | Cause::OutsideHours | Cause::NoConsent,
-        ) => SeenVerdict::Uncovered,
-        Verdict::Unknown(Cause::Unavailable) => SeenVerdict::Unavailable,
+        ) => SimVerdict::Uncovered,
+        Verdict::Unknown(Cause::Unavailable) => SimVerdict::Unavailable,
     };
-    let mut versions: Vec<u64> = judgement.evidence.iter().filter_map(|e| Some(e.version?.0)).collect();
+    let mut versions: Vec<u64> = evaluation.evidence.iter().filter_map(|e| Some(e.version?.0)).collect();
     versions.dedup();
-    Seen {
+    SimCheckResult {
         verdict,
         versions,
-        on_list: judgement.evidence.iter().any(|e| e.listed && e.version.is_some()),
-        entries: judgement.evidence.iter().filter_map(|e| Some(e.suppression?.0)).collect(),
+        on_list: evaluation.evidence.iter().any(|e| e.listed && e.version.is_some()),
+        entries: evaluation.evidence.iter().filter_map(|e| Some(e.suppression?.0)).collect(),
     }
 }
 
-// === impl Reach ===
+// === impl SimRouter ===
 
-impl Reach {
-    /// The world around it.
+impl SimRouter {
+    /// The state shared by the whole simulation.
     pub fn world(&self) -> &World {
         self.host.world()
     }
 
-    /// Its host's name.
+    /// The router's host name.
     pub fn name(&self) -> &str {
         self.host.name()
     }
 }
 
 #[tonic::async_trait]
-impl Cluster for Reach {
+impl Cluster for SimRouter {
     async fn check(
         &self,
         numbers: &[PhoneNumber],
-        asker: &CallScope,
+        scope: &CallScope,
         request_id: &str,
         deadline: Instant,
     ) -> CheckResults {
-        self.route.check(numbers, asker, request_id, deadline).await
+        self.client.check(numbers, scope, request_id, deadline).await
     }
 
     async fn write(&self, shard: ShardId, command: &ShardCommand, deadline: Instant) -> Result<ShardReply, WriteError> {
-        self.route.write(shard, command, deadline).await
+        self.client.write(shard, command, deadline).await
     }
 
-    async fn query(&self, shard: ShardId, query: &ShardQuery, deadline: Instant) -> Result<ShardAnswer, QueryError> {
-        self.route.query(shard, query, deadline).await
+    async fn query(&self, shard: ShardId, query: &ShardQuery, deadline: Instant) -> Result<QueryResponse, QueryError> {
+        self.client.query(shard, query, deadline).await
     }
 
     async fn version_status(
@@ -189,27 +191,27 @@ impl Cluster for Reach {
         version: VersionId,
         deadline: Instant,
     ) -> Vec<NodeVersionStatus> {
-        self.route.version_status(registry, version, deadline).await
+        self.client.version_status(registry, version, deadline).await
     }
 
     async fn replicas(&self, deadline: Instant) -> Vec<NodeReplicas> {
-        self.route.replicas(deadline).await
+        self.client.replicas(deadline).await
     }
 
-    async fn warm(&self, shards: Vec<u32>, deadline: Instant) -> Vec<NodeWarmed> {
-        self.route.warm(shards, deadline).await
+    async fn warm(&self, shards: Vec<u32>, deadline: Instant) -> Vec<NodeWarmResult> {
+        self.client.warm(shards, deadline).await
     }
 
     async fn barrier(&self, revision: u64, deadline: Instant) -> Result<(), BarrierError> {
-        self.route.barrier(revision, deadline).await
+        self.client.barrier(revision, deadline).await
     }
 
     async fn propose(&self, change: &Change, limit: Duration) -> Result<Decision, ProposeError> {
-        follow::propose(self.host.port(), self.host.dice(), change, limit).await
+        meta_client::propose(self.host.endpoint(), self.host.rng(), change, limit).await
     }
 
     async fn voters(&self) -> Result<VotersResponse, String> {
-        Err("no operator looks at the voters here".into())
+        Err("listing voters is not simulated".into())
     }
 
     async fn change_voter(
@@ -218,10 +220,10 @@ impl Cluster for Reach {
         _change: VoterChange,
         _limit: Duration,
     ) -> Result<Decision, ProposeError> {
-        Err(ProposeError::Rejected("no voter comes or goes here".into()))
+        Err(ProposeError::Rejected("voter changes are not simulated".into()))
     }
 
     fn cache(&self) -> &CatalogCache {
-        self.route.cache()
+        self.client.cache()
     }
 }

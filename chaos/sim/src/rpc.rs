@@ -1,4 +1,4 @@
-//! The product's gRPC calls over the simulated network: the messages are the product's, the transport is not.
+//! Carries the production gRPC messages over the simulated network instead of HTTP/2.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use dnc_core::codec;
-use dnc_meta_client::nodes::{Dial, NodeChannel};
+use dnc_meta_client::nodes::{NodeChannel, NodeConnector};
 use dnc_proto::internal::node_service_server::{NodeService, NodeServiceServer};
 use futures::stream;
 use http_body_util::{BodyExt, Full, StreamBody};
@@ -17,38 +17,39 @@ use tonic::body::Body;
 use tonic::codegen::http::{HeaderMap, HeaderName, HeaderValue, Request, Response};
 use tonic::codegen::{Service, StdError};
 
-use crate::net::Port;
+use crate::net::Endpoint;
 
-/// Longest that an answer is waited for: callers have shorter limits of their own.
-const LIMIT: Duration = Duration::from_secs(10);
-/// What paths of such calls begin with.
-pub const PREFIX: &str = "/dnc.internal.v1.NodeService/";
+/// An upper bound on the wait for a response. Callers apply their own shorter timeouts.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The prefix of all `NodeService` request paths.
+pub const PATH_PREFIX: &str = "/dnc.internal.v1.NodeService/";
 
-type Pairs = Vec<(String, Vec<u8>)>;
+type HeaderPairs = Vec<(String, Vec<u8>)>;
 
-/// A request, or a response, as it crosses the network.
+/// The wire form of a request or response.
 #[derive(Serialize, Deserialize)]
 struct Message {
-    headers: Pairs,
+    headers: HeaderPairs,
     body: Vec<u8>,
-    trailers: Pairs,
+    trailers: HeaderPairs,
 }
 
 #[derive(Clone)]
-struct Caller {
-    port: Port,
+struct SimTransport {
+    endpoint: Endpoint,
     host: String,
 }
 
-/// Reaches nodes from this host: an address is a host's name and a port that nobody looks at.
-pub fn dial(port: Port) -> Dial {
+/// Returns a connector that reaches nodes through `endpoint`. Addresses have the form `host:port`, and the port is
+/// ignored.
+pub fn connector(endpoint: Endpoint) -> NodeConnector {
     Arc::new(move |address| {
         let host = address.split(':').next().unwrap_or_default().to_owned();
-        Ok(NodeChannel::stand_in(Caller { port: port.clone(), host }))
+        Ok(NodeChannel::from_service(SimTransport { endpoint: endpoint.clone(), host }))
     })
 }
 
-/// Answers one call.
+/// Passes one encoded request to `server`, and returns the encoded response.
 pub async fn serve<S: NodeService>(
     mut server: NodeServiceServer<S>,
     path: &str,
@@ -57,41 +58,41 @@ pub async fn serve<S: NodeService>(
     let message: Message = codec::decode(message).map_err(|error| error.to_string())?;
     let body = Body::new(Full::new(Bytes::from(message.body)));
     let mut request = Request::builder().method("POST").uri(path).body(body).map_err(|error| error.to_string())?;
-    *request.headers_mut() = map_of(message.headers);
+    *request.headers_mut() = to_header_map(message.headers);
     let Ok(response) = server.call(request).await;
     let (parts, body) = response.into_parts();
     let body = body.collect().await.map_err(|error| error.to_string())?;
-    let trailers = body.trailers().map(pairs_of).unwrap_or_default();
-    let message = Message { headers: pairs_of(&parts.headers), body: body.to_bytes().to_vec(), trailers };
+    let trailers = body.trailers().map(to_pairs).unwrap_or_default();
+    let message = Message { headers: to_pairs(&parts.headers), body: body.to_bytes().to_vec(), trailers };
     Ok(codec::encode(&message))
 }
 
-// === impl Caller ===
+// === impl SimTransport ===
 
-impl Caller {
-    async fn carry(self, request: Request<Body>) -> Result<Response<Body>, StdError> {
+impl SimTransport {
+    async fn round_trip(self, request: Request<Body>) -> Result<Response<Body>, StdError> {
         let (parts, body) = request.into_parts();
         let body = body.collect().await?.to_bytes().to_vec();
-        let message = Message { headers: pairs_of(&parts.headers), body, trailers: Pairs::new() };
-        let answer = self.port.call(&self.host, parts.uri.path(), codec::encode(&message), LIMIT).await;
-        let answer = match answer {
-            Ok(answer) => codec::decode::<Message>(&answer)?,
+        let message = Message { headers: to_pairs(&parts.headers), body, trailers: HeaderPairs::new() };
+        let reply = self.endpoint.call(&self.host, parts.uri.path(), codec::encode(&message), RESPONSE_TIMEOUT).await;
+        let reply = match reply {
+            Ok(reply) => codec::decode::<Message>(&reply)?,
             Err(error) => return Ok(Status::unavailable(error.to_string()).into_http()),
         };
         let mut frames = Vec::new();
-        if !answer.body.is_empty() {
-            frames.push(Ok::<_, Status>(http_body::Frame::data(Bytes::from(answer.body))));
+        if !reply.body.is_empty() {
+            frames.push(Ok::<_, Status>(http_body::Frame::data(Bytes::from(reply.body))));
         }
-        if !answer.trailers.is_empty() {
-            frames.push(Ok(http_body::Frame::trailers(map_of(answer.trailers))));
+        if !reply.trailers.is_empty() {
+            frames.push(Ok(http_body::Frame::trailers(to_header_map(reply.trailers))));
         }
         let mut response = Response::new(Body::new(StreamBody::new(stream::iter(frames))));
-        *response.headers_mut() = map_of(answer.headers);
+        *response.headers_mut() = to_header_map(reply.headers);
         Ok(response)
     }
 }
 
-impl Service<Request<Body>> for Caller {
+impl Service<Request<Body>> for SimTransport {
     type Response = Response<Body>;
     type Error = StdError;
     type Future = Pin<Box<dyn Future<Output = Result<Response<Body>, StdError>> + Send>>;
@@ -101,19 +102,19 @@ impl Service<Request<Body>> for Caller {
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        Box::pin(self.clone().carry(request))
+        Box::pin(self.clone().round_trip(request))
     }
 }
 
-/// In a fixed order: that of the map is not said anywhere.
-fn pairs_of(headers: &HeaderMap) -> Pairs {
-    let mut pairs: Pairs =
+/// Sorts the headers for determinism, because the map's iteration order is unspecified.
+fn to_pairs(headers: &HeaderMap) -> HeaderPairs {
+    let mut pairs: HeaderPairs =
         headers.iter().map(|(name, value)| (name.as_str().to_owned(), value.as_bytes().to_vec())).collect();
     pairs.sort();
     pairs
 }
 
-fn map_of(pairs: Pairs) -> HeaderMap {
+fn to_header_map(pairs: HeaderPairs) -> HeaderMap {
     let header = |(name, value): (String, Vec<u8>)| {
         Some((HeaderName::from_bytes(name.as_bytes()).ok()?, HeaderValue::from_bytes(&value).ok()?))
     };

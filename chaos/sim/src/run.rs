@@ -1,4 +1,5 @@
-//! One run: a cluster is founded, things break while clients work, all is healed, and what was promised is looked at.
+//! One simulation run: bootstraps a cluster, injects faults under client load, heals them, and verifies the final
+//! state.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -11,86 +12,85 @@ use dnc_core::catalog::Catalog;
 use dnc_core::ids::ShardId;
 use tokio::time::sleep;
 
-use crate::client::{Caller, Client};
-use crate::faults::Storm;
-use crate::model::Counts;
-use crate::plan::{Plan, Plant, ROUTERS, VOTERS};
-use crate::raft::Rt;
+use crate::client::{RouterClient, WorkloadClient};
+use crate::config::{PlantedBug, ROUTERS, RunConfig, VOTERS};
+use crate::faults::FaultInjector;
+use crate::model::OperationCounts;
+use crate::raft::SimRuntime;
 use crate::trace::Trace;
 use crate::world::{EPOCH_S, World};
-use crate::{follow, lists, meta, node, operator, router};
+use crate::{lists, meta, meta_client, node, operator, router};
 
-/// What a tick of the simulation takes: time passes in these.
+/// The simulated time per step.
 const TICK: Duration = Duration::from_millis(2);
-/// The fastest that a message is.
-const LATENCY: Duration = Duration::from_micros(500);
-/// When things begin to break.
-const CALM: Duration = Duration::from_secs(4);
-/// How long after the storm everything may take to come to rest.
-const REST: Duration = Duration::from_secs(90);
-/// Messages that wait at a host.
-const QUEUE: usize = 65_536;
+const MIN_LATENCY: Duration = Duration::from_micros(500);
+/// The time before the first fault.
+const WARMUP: Duration = Duration::from_secs(4);
+/// How long the cluster may take to converge after the fault phase.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(90);
+/// The maximum number of messages queued at a host.
+const UDP_CAPACITY: usize = 65_536;
 
-/// How one run ended.
+/// The result of one run.
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    /// The plan.
-    pub plan: Plan,
-    /// Ticks of simulated time.
+    /// The parameters derived from the seed.
+    pub config: RunConfig,
+    /// The number of simulation steps.
     pub steps: u64,
-    /// The hash over the trace.
+    /// The hash of the whole trace, for verifying determinism.
     pub hash: u64,
-    /// Lines of the trace.
+    /// The number of trace lines.
     pub lines: u64,
-    /// What clients did.
-    pub counts: Counts,
-    /// What was wrong. Nothing, if all is well.
+    /// Totals of the clients' operations.
+    pub counts: OperationCounts,
+    /// Empty if the run passed.
     pub violations: Vec<String>,
     /// The trace's last lines.
-    pub last: Vec<String>,
+    pub last_lines: Vec<String>,
 }
 
-/// How a run is made.
+/// Run options that do not depend on the seed.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Options {
-    /// A bug to plant in the shell.
-    pub plant: Option<Plant>,
-    /// Lines of the trace to keep.
-    pub keep: usize,
-    /// Print every line.
-    pub aloud: bool,
+    /// A deliberate bug to enable in the simulator.
+    pub bug: Option<PlantedBug>,
+    /// How many of the latest trace lines to keep.
+    pub keep_lines: usize,
+    /// Whether to print each trace line as it is logged.
+    pub print_trace: bool,
 }
 
-/// Runs one seed. `workbench` is where machines keep their state; it can be used for many runs.
-pub fn one(seed: u64, options: Options, workbench: &Arc<Workbench>) -> Outcome {
-    let plan = Plan::of(seed);
-    let trace = Trace::new(options.keep, options.aloud);
-    let world = World::new(plan.clone(), options.plant, trace.clone(), workbench.clone());
+/// Simulates one seed. `workbench` stores the state machines' data, and can be reused across runs.
+pub fn simulate(seed: u64, options: Options, workbench: &Arc<Workbench>) -> Outcome {
+    let config = RunConfig::from_seed(seed);
+    let trace = Trace::new(options.keep_lines, options.print_trace);
+    let world = World::new(config.clone(), options.bug, trace.clone(), workbench.clone());
     let mut builder = turmoil::Builder::new();
     builder
         .rng_seed(seed)
         .enable_random_order()
         .epoch(std::time::UNIX_EPOCH + Duration::from_secs(EPOCH_S))
         .tick_duration(TICK)
-        .simulation_duration(CALM + plan.storm + REST + REST)
-        .min_message_latency(LATENCY)
-        .max_message_latency(plan.latency)
-        .udp_capacity(QUEUE)
-        .fail_rate(plan.loss)
+        .simulation_duration(WARMUP + config.fault_phase + SETTLE_TIMEOUT + SETTLE_TIMEOUT)
+        .min_message_latency(MIN_LATENCY)
+        .max_message_latency(config.max_latency)
+        .udp_capacity(UDP_CAPACITY)
+        .fail_rate(config.loss_rate)
         .repair_rate(0.3);
     let mut sim = builder.build();
-    inhabit(&mut sim, &world);
-    let mut storm = Storm::new(world.clone(), CALM);
+    add_hosts(&mut sim, &world);
+    let mut injector = FaultInjector::new(world.clone(), WARMUP);
     let mut steps = 0;
     let mut failure = None;
     loop {
         let now = sim.elapsed();
         trace.set_now(now);
         if !world.is_healed() {
-            if now < CALM + plan.storm {
-                storm.blow(&mut sim, now);
+            if now < WARMUP + config.fault_phase {
+                injector.tick(&mut sim, now);
             } else {
-                storm.end(&mut sim);
+                injector.finish(&mut sim);
             }
         }
         steps += 1;
@@ -102,135 +102,135 @@ pub fn one(seed: u64, options: Options, workbench: &Arc<Workbench>) -> Outcome {
                 break;
             }
         }
-        if !broken(&world).is_empty() {
+        if !all_violations(&world).is_empty() {
             break;
         }
     }
-    let mut violations = broken(&world);
+    let mut violations = all_violations(&world);
     violations.extend(failure);
     drop(sim);
-    world.end();
+    world.shutdown();
     Outcome {
-        plan,
+        config,
         steps,
         hash: trace.hash(),
-        lines: trace.lines(),
+        lines: trace.line_count(),
         counts: world.model().counts(),
         violations,
-        last: trace.last(),
+        last_lines: trace.last_lines(),
     }
 }
 
-fn broken(world: &World) -> Vec<String> {
+fn all_violations(world: &World) -> Vec<String> {
     let mut violations = world.model().violations();
-    violations.extend(world.watch().violations());
+    violations.extend(world.invariants().violations());
     violations
 }
 
-/// All hosts of a run.
-fn inhabit(sim: &mut turmoil::Sim<'_>, world: &World) {
+fn add_hosts(sim: &mut turmoil::Sim<'_>, world: &World) {
     for id in 1..=u64::from(VOTERS) {
         let world = world.clone();
-        let name = follow::voter(id);
-        sim.host(name.clone(), move || seeded(&world, &name, meta::run(world.clone(), id)));
+        let name = meta_client::voter_host(id);
+        sim.host(name.clone(), move || with_raft_seed(&world, &name, meta::run(world.clone(), id)));
     }
-    let plan = world.plan().clone();
-    for ordinal in 1..=plan.nodes + plan.joining {
+    let config = world.config().clone();
+    for ordinal in 1..=config.nodes + config.late_nodes {
         let world = world.clone();
-        let name = node::name(ordinal);
-        let late = ordinal.saturating_sub(plan.nodes);
-        let joins = if late > 0 { CALM + plan.storm / 4 * late } else { Duration::ZERO };
-        sim.host(name.clone(), move || seeded(&world, &name, node::run(world.clone(), ordinal, joins)));
+        let name = node::host_name(ordinal);
+        let late_ordinal = ordinal.saturating_sub(config.nodes);
+        let join_at = if late_ordinal > 0 { WARMUP + config.fault_phase / 4 * late_ordinal } else { Duration::ZERO };
+        sim.host(name.clone(), move || with_raft_seed(&world, &name, node::run(world.clone(), ordinal, join_at)));
     }
     for ordinal in 1..=ROUTERS {
         let world = world.clone();
-        let name = router::name(ordinal);
-        sim.host(name.clone(), move || seeded(&world, &name, router::run(world.clone(), ordinal)));
+        let name = router::host_name(ordinal);
+        sim.host(name.clone(), move || with_raft_seed(&world, &name, router::run(world.clone(), ordinal)));
     }
-    for ordinal in 1..=plan.clients {
-        sim.client(format!("c{ordinal}"), seeded(world, "client", Client::run(world.clone(), ordinal)));
+    for ordinal in 1..=config.clients {
+        sim.client(format!("c{ordinal}"), with_raft_seed(world, "client", WorkloadClient::run(world.clone(), ordinal)));
     }
-    sim.client("lists", seeded(world, "lists", lists::keep_loading(world.clone())));
-    sim.client("ops", seeded(world, "ops", operator::run(world.clone())));
-    sim.client("audit", seeded(world, "audit", audit(world.clone())));
+    sim.client("lists", with_raft_seed(world, "lists", lists::run_importer(world.clone())));
+    sim.client("ops", with_raft_seed(world, "ops", operator::run(world.clone())));
+    sim.client("audit", with_raft_seed(world, "audit", run_verifier(world.clone())));
 }
 
-/// Runs one life of a host with random numbers of its own for Raft.
-fn seeded<F>(world: &World, name: &str, life: F) -> impl Future<Output = turmoil::Result> + use<F>
+/// Wraps a host's main future so that Raft gets its own seeded random numbers on each boot.
+fn with_raft_seed<F>(world: &World, name: &str, future: F) -> impl Future<Output = turmoil::Result> + use<F>
 where
     F: Future<Output = anyhow::Result<()>> + 'static,
 {
     let seed = world.raft_seed(name);
-    let scope = Rt::scope(seed, life);
+    let scope = SimRuntime::scope(seed, future);
     async move { scope.await.map_err(|error| format!("{error:#}").into()) }
 }
 
-/// Waits until all is at rest, and looks whether all is as it should be.
-async fn audit(world: World) -> anyhow::Result<()> {
-    let caller = Caller::open(&world, "audit").await?;
-    while !world.is_healed() || world.working() > 0 {
+/// Waits for all faults to heal and all clients to finish, then polls until the final state is correct or the wait
+/// times out.
+async fn run_verifier(world: World) -> anyhow::Result<()> {
+    let client = RouterClient::open(&world, "audit").await?;
+    while !world.is_healed() || world.active_clients() > 0 {
         sleep(Duration::from_millis(100)).await;
     }
-    crate::note!(world.trace(), "audit", "begins");
-    let mut last = String::new();
-    for _ in 0..REST.as_millis() / 100 {
-        match look(&world, &caller).await {
+    crate::note!(world.trace(), "audit", "started");
+    let mut last_error = String::new();
+    for _ in 0..SETTLE_TIMEOUT.as_millis() / 100 {
+        match verify_final_state(&world, &client).await {
             Ok(()) => {
-                crate::note!(world.trace(), "audit", "all is as it should be");
+                crate::note!(world.trace(), "audit", "the final state is correct");
                 return Ok(());
             }
-            Err(why) => {
-                let why = why.to_string();
-                if why != last {
-                    crate::note!(world.trace(), "audit", "waits: {why}");
-                    last = why;
+            Err(error) => {
+                let error = error.to_string();
+                if error != last_error {
+                    crate::note!(world.trace(), "audit", "waiting: {error}");
+                    last_error = error;
                 }
             }
         }
         sleep(Duration::from_millis(100)).await;
     }
-    world.watch().broken(format!("all was healed, and not as it should be: {last}"));
+    world.invariants().report_violation(format!("the cluster did not converge after all faults healed: {last_error}"));
     Ok(())
 }
 
-async fn look(world: &World, caller: &Caller) -> anyhow::Result<()> {
+async fn verify_final_state(world: &World, client: &RouterClient) -> anyhow::Result<()> {
     let catalog = world.catalog();
     if let Some(plan) = &catalog.moves.plan {
-        return Err(anyhow!("the plan has not ended: {} moves left", plan.left.len()));
+        return Err(anyhow!("the rebalance has not finished: {} moves remain", plan.remaining.len()));
     }
     for shard in (0..catalog.shard_map.shards()).map(ShardId) {
-        at_rest(world, &catalog, shard)?;
+        verify_converged(world, &catalog, shard)?;
     }
-    let numbers = world.model().numbers(world.plan());
-    // More than once: any majority must say the same.
+    let numbers = world.model().numbers(world.config());
+    // Check several times, because every quorum must return the same results.
     for _ in 0..4 {
-        let answer = caller.check(&numbers).await.ok_or_else(|| anyhow!("no answer"))?;
-        let wrong = world.model().audit(&numbers, &answer);
-        if let Some(first) = wrong.first() {
-            return Err(anyhow!("{} answers are wrong, the first: {first}", wrong.len()));
+        let results = client.check(&numbers).await.ok_or_else(|| anyhow!("no response"))?;
+        let mismatches = world.model().verify_final(&numbers, &results);
+        if let Some(first) = mismatches.first() {
+            return Err(anyhow!("{} results are wrong, the first: {first}", mismatches.len()));
         }
     }
     Ok(())
 }
 
-/// A shard's replicas are where the catalog says, agree, and are equal.
-fn at_rest(world: &World, catalog: &Catalog, shard: ShardId) -> anyhow::Result<()> {
-    let wanted: BTreeSet<u64> = catalog.shard_map.replicas(shard).iter().copied().collect();
-    let replicas = world.replicas(node::group_of(shard));
-    if replicas.len() != wanted.len() {
-        return Err(anyhow!("shard {shard} has {} replicas that run, wanted {}", replicas.len(), wanted.len()));
+/// Verifies that a shard's replicas match the catalog, agree on the membership, and have identical state.
+fn verify_converged(world: &World, catalog: &Catalog, shard: ShardId) -> anyhow::Result<()> {
+    let expected: BTreeSet<u64> = catalog.shard_map.replicas(shard).iter().copied().collect();
+    let replicas = world.replicas(node::group_id(shard));
+    if replicas.len() != expected.len() {
+        return Err(anyhow!("shard {shard} has {} running replicas, expected {}", replicas.len(), expected.len()));
     }
     let mut states = BTreeSet::new();
-    for (host, running) in &replicas {
-        let tail = running.group.tail();
+    for (host, replica) in &replicas {
+        let tail = replica.group.tail();
         let membership = tail.membership.unwrap_or_default();
-        if membership.configs != [wanted.clone()] || !membership.learners.is_empty() {
+        if membership.configs != [expected.clone()] || !membership.learners.is_empty() {
             return Err(anyhow!("shard {shard} on {host} has members {:?}", membership.configs));
         }
-        if running.group.leader().is_none() || running.group.applied() != tail.last {
+        if replica.group.leader().is_none() || replica.group.applied() != tail.last {
             return Err(anyhow!("shard {shard} on {host} is behind"));
         }
-        states.insert((tail.last, running.shard.checksum()?));
+        states.insert((tail.last, replica.shard.checksum()?));
     }
     if states.len() != 1 {
         return Err(anyhow!("the replicas of shard {shard} differ: {states:?}"));
@@ -241,24 +241,24 @@ fn at_rest(world: &World, catalog: &Catalog, shard: ShardId) -> anyhow::Result<(
 // === impl Outcome ===
 
 impl Outcome {
-    /// Nothing was wrong.
-    pub fn is_well(&self) -> bool {
+    /// Returns whether the run had no violations.
+    pub fn passed(&self) -> bool {
         self.violations.is_empty()
     }
 }
 
 impl fmt::Display for Outcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Counts { judged, unjudged, written, lists } = self.counts;
+        let OperationCounts { evaluated, unavailable, writes, lists } = self.counts;
         write!(
             f,
-            "seed {}: {} steps, {judged} numbers judged, {unjudged} not, {written} writes, {lists} lists, \
+            "seed {}: {} steps, {evaluated} verdicts, {unavailable} unavailable, {writes} writes, {lists} lists, \
              {} lines, trace {:016x}: {}",
-            self.plan.seed,
+            self.config.seed,
             self.steps,
             self.lines,
             self.hash,
-            if self.is_well() { "well" } else { "VIOLATION" }
+            if self.passed() { "ok" } else { "VIOLATION" }
         )
     }
 }

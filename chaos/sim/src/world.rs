@@ -1,4 +1,5 @@
-//! What outlives the hosts' lives: disks, the trace, the model, and who is who.
+//! Simulation-wide state that survives host restarts: the disks, the trace, the model, and the running hosts and
+//! replicas.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,7 +8,7 @@ use std::time::Duration;
 
 use dnc_consensus::{GroupId, Workbench};
 use dnc_core::catalog::Catalog;
-use dnc_core::verdict::Now;
+use dnc_core::verdict::CheckTime;
 use dnc_meta::PublishedCatalog;
 use dnc_node::shard::Shard;
 use jiff::Timestamp;
@@ -17,267 +18,273 @@ use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::config::{PlantedBug, RunConfig};
 use crate::disk::Disk;
+use crate::invariants::InvariantChecker;
 use crate::model::Model;
-use crate::net::Port;
+use crate::net::Endpoint;
 use crate::note;
-use crate::plan::{Plan, Plant};
 use crate::raft::{Group, Host};
 use crate::trace::Trace;
-use crate::watch::Watch;
 
-/// When every simulation begins, seconds since 1970: 1 March 2026.
+/// The start time of every simulation, in Unix seconds: March 1, 2026.
 pub const EPOCH_S: u64 = 1_772_323_200;
 
-/// The longest that a sync hangs now and then.
-const HANG: Duration = Duration::from_millis(300);
+const MAX_SYNC_STALL: Duration = Duration::from_millis(300);
 
-/// All of a run. Clones are the same world.
+/// A shared handle to the global state of a run.
 #[derive(Clone)]
 pub struct World {
     inner: Arc<Inner>,
 }
 
 struct Inner {
-    plan: Plan,
-    plant: Option<Plant>,
+    config: RunConfig,
+    bug: Option<PlantedBug>,
     trace: Trace,
     workbench: Arc<Workbench>,
     model: Model,
-    watch: Watch,
+    invariants: InvariantChecker,
     disks: Mutex<BTreeMap<String, Disk>>,
-    lives: Mutex<BTreeMap<String, u64>>,
-    seeds: Mutex<BTreeMap<String, u64>>,
-    replicas: Mutex<BTreeMap<(String, GroupId), Running>>,
-    boards: Mutex<BTreeMap<String, Arc<PublishedCatalog>>>,
+    boot_counts: Mutex<BTreeMap<String, u64>>,
+    raft_seed_counts: Mutex<BTreeMap<String, u64>>,
+    replicas: Mutex<BTreeMap<(String, GroupId), RunningReplica>>,
+    catalogs: Mutex<BTreeMap<String, Arc<PublishedCatalog>>>,
     hosts: Mutex<BTreeMap<String, Host>>,
     healed: AtomicBool,
-    working: AtomicUsize,
+    active_clients: AtomicUsize,
 }
 
-/// A shard's replica that runs on a host.
+/// A shard replica that is running on a host.
 #[derive(Clone)]
-pub struct Running {
-    /// The group.
+pub struct RunningReplica {
+    /// The replica's Raft instance.
     pub group: Group,
-    /// The shard.
+    /// The replica's state machine.
     pub shard: Arc<Shard>,
 }
 
-/// A client's work, as long as it lasts.
-pub struct Work(World);
+/// Counts a client as active until dropped.
+pub struct ClientGuard(World);
 
-/// Chance, from the seed. Clones draw from the same.
+/// A seeded random number generator. Clones share one sequence.
 #[derive(Clone)]
-pub struct Dice {
+pub struct SimRng {
     rng: Arc<Mutex<SmallRng>>,
-    sync: Duration,
+    max_sync_time: Duration,
 }
 
 // === impl World ===
 
 impl World {
-    /// A world before anything has happened.
-    pub fn new(plan: Plan, plant: Option<Plant>, trace: Trace, workbench: Arc<Workbench>) -> World {
+    /// Creates the initial state, with no hosts.
+    pub fn new(config: RunConfig, bug: Option<PlantedBug>, trace: Trace, workbench: Arc<Workbench>) -> World {
         let model = Model::new(trace.clone());
-        let watch = Watch::new(trace.clone());
+        let invariants = InvariantChecker::new(trace.clone());
         let inner = Inner {
-            plan,
-            plant,
+            config,
+            bug,
             trace,
             workbench,
             model,
-            watch,
+            invariants,
             disks: Mutex::default(),
-            lives: Mutex::default(),
-            seeds: Mutex::default(),
+            boot_counts: Mutex::default(),
+            raft_seed_counts: Mutex::default(),
             replicas: Mutex::default(),
-            boards: Mutex::default(),
+            catalogs: Mutex::default(),
             hosts: Mutex::default(),
             healed: AtomicBool::new(false),
-            working: AtomicUsize::new(0),
+            active_clients: AtomicUsize::new(0),
         };
         World { inner: Arc::new(inner) }
     }
 
-    /// What the seed has decided.
-    pub fn plan(&self) -> &Plan {
-        &self.inner.plan
+    /// The parameters derived from the seed.
+    pub fn config(&self) -> &RunConfig {
+        &self.inner.config
     }
 
-    /// Whether this bug is planted.
-    pub fn plants(&self, plant: Plant) -> bool {
-        self.inner.plant == Some(plant)
+    /// Returns whether the deliberate bug is enabled in this run.
+    pub fn has_bug(&self, bug: PlantedBug) -> bool {
+        self.inner.bug == Some(bug)
     }
 
-    /// What happens.
+    /// The run's event trace.
     pub fn trace(&self) -> &Trace {
         &self.inner.trace
     }
 
-    /// What was promised to callers.
+    /// The reference model that validates check results.
     pub fn model(&self) -> &Model {
         &self.inner.model
     }
 
-    /// What groups must not do.
-    pub fn watch(&self) -> &Watch {
-        &self.inner.watch
+    /// The checker for Raft safety invariants.
+    pub fn invariants(&self) -> &InvariantChecker {
+        &self.inner.invariants
     }
 
-    /// Where machines keep their state.
+    /// The storage for all state machines.
     pub fn workbench(&self) -> &Workbench {
         &self.inner.workbench
     }
 
-    /// A host's disk.
+    /// Returns a host's disk, creating it on first use.
     pub fn disk(&self, host: &str) -> Disk {
         self.inner.disks.lock().entry(host.to_owned()).or_default().clone()
     }
 
-    /// A host begins another life; which one.
-    pub fn begin_life(&self, host: &str) -> u64 {
-        self.end_life(host);
-        let mut lives = self.inner.lives.lock();
-        let life = lives.entry(host.to_owned()).or_default();
-        *life += 1;
-        *life
+    /// Records that a host has booted, and returns its boot count, starting at 1.
+    pub fn record_boot(&self, host: &str) -> u64 {
+        self.remove_host(host);
+        let mut boot_counts = self.inner.boot_counts.lock();
+        let boot = boot_counts.entry(host.to_owned()).or_default();
+        *boot += 1;
+        *boot
     }
 
-    /// A host's life is over: nothing runs there.
-    pub fn end_life(&self, host: &str) {
-        self.inner.replicas.lock().retain(|(on, _), _| on != host);
-        self.inner.boards.lock().remove(host);
-        let ended = self.inner.hosts.lock().remove(host);
-        if let Some(ended) = ended {
-            ended.forget_groups();
+    /// Drops everything that was running on a host that has gone down.
+    pub fn remove_host(&self, host: &str) {
+        self.inner.replicas.lock().retain(|(name, _), _| name != host);
+        self.inner.catalogs.lock().remove(host);
+        let removed = self.inner.hosts.lock().remove(host);
+        if let Some(removed) = removed {
+            removed.clear_groups();
         }
     }
 
-    /// A host begins another life, with its port open and its disk as it was left.
-    pub async fn host(&self, name: &str) -> std::io::Result<Host> {
-        let life = self.begin_life(name);
-        note!(self.trace(), name, "begins life {life}");
-        let port = Port::open(name, life, self.trace().clone()).await?;
-        let host = Host::new(self.clone(), port, self.disk(name), self.dice(name, life));
+    /// Boots a host with a new network endpoint and its existing disk.
+    pub async fn boot_host(&self, name: &str) -> std::io::Result<Host> {
+        let boot = self.record_boot(name);
+        note!(self.trace(), name, "starts (boot {boot})");
+        let endpoint = Endpoint::open(name, boot, self.trace().clone()).await?;
+        let host = Host::new(self.clone(), endpoint, self.disk(name), self.rng(name, boot));
         self.inner.hosts.lock().insert(name.to_owned(), host.clone());
         Ok(host)
     }
 
-    /// A voter of the meta group shows what is decided here.
-    pub fn keeps(&self, host: &str, published: Arc<PublishedCatalog>) {
-        self.inner.boards.lock().insert(host.to_owned(), published);
+    /// Registers the catalog that the meta voter on `host` publishes.
+    pub fn register_catalog(&self, host: &str, published: Arc<PublishedCatalog>) {
+        self.inner.catalogs.lock().insert(host.to_owned(), published);
     }
 
-    /// The newest catalog of all voters.
+    /// Returns the newest catalog among the running voters.
     pub fn catalog(&self) -> Arc<Catalog> {
-        let boards = self.inner.boards.lock();
-        boards.values().map(|published| published.catalog()).max_by_key(|catalog| catalog.revision).unwrap_or_default()
+        let catalogs = self.inner.catalogs.lock();
+        catalogs
+            .values()
+            .map(|published| published.catalog())
+            .max_by_key(|catalog| catalog.revision)
+            .unwrap_or_default()
     }
 
-    /// Nothing breaks any more.
-    pub fn heal(&self) {
+    /// Records that all faults have healed and no more will be injected.
+    pub fn mark_healed(&self) {
         self.inner.healed.store(true, Ordering::Relaxed);
     }
 
-    /// Whether nothing breaks any more.
+    /// Returns whether the fault phase is over.
     pub fn is_healed(&self) -> bool {
         self.inner.healed.load(Ordering::Relaxed)
     }
 
-    /// A client begins its work; it ends when what is returned is dropped.
-    pub fn works(&self) -> Work {
-        self.inner.working.fetch_add(1, Ordering::Relaxed);
-        Work(self.clone())
+    /// Counts a client as active until the returned guard is dropped.
+    pub fn register_client(&self) -> ClientGuard {
+        self.inner.active_clients.fetch_add(1, Ordering::Relaxed);
+        ClientGuard(self.clone())
     }
 
-    /// Clients that have not ended.
-    pub fn working(&self) -> usize {
-        self.inner.working.load(Ordering::Relaxed)
+    /// The number of clients that have not finished.
+    pub fn active_clients(&self) -> usize {
+        self.inner.active_clients.load(Ordering::Relaxed)
     }
 
-    /// All is over: lets go of all that was alive.
-    pub fn end(&self) {
+    /// Drops all hosts at the end of a run.
+    pub fn shutdown(&self) {
         let names: Vec<String> = self.inner.hosts.lock().keys().cloned().collect();
-        names.iter().for_each(|name| self.end_life(name));
+        names.iter().for_each(|name| self.remove_host(name));
     }
 
-    /// The dice of one life of a host, or of whoever else plays.
-    pub fn dice(&self, who: &str, life: u64) -> Dice {
-        let seed = self.inner.plan.seed;
-        let mixed = xxh3_64(format!("{seed}/{who}/{life}").as_bytes());
-        Dice { rng: Arc::new(Mutex::new(SmallRng::seed_from_u64(mixed))), sync: self.inner.plan.sync }
+    /// Derives a generator from the run's seed, the name of a host or other user, and its boot count.
+    pub fn rng(&self, name: &str, boot: u64) -> SimRng {
+        let seed = self.inner.config.seed;
+        let derived_seed = xxh3_64(format!("{seed}/{name}/{boot}").as_bytes());
+        SimRng {
+            rng: Arc::new(Mutex::new(SmallRng::seed_from_u64(derived_seed))),
+            max_sync_time: self.inner.config.max_sync_time,
+        }
     }
 
-    /// The seed of Raft's random numbers in the life that a host begins now.
+    /// Returns the seed for Raft's randomness during a host's next boot.
     pub fn raft_seed(&self, host: &str) -> u64 {
-        let mut seeds = self.inner.seeds.lock();
-        let drawn = seeds.entry(host.to_owned()).or_default();
-        *drawn += 1;
-        self.dice(&format!("raft/{host}"), *drawn).draw(Rng::random)
+        let mut raft_seed_counts = self.inner.raft_seed_counts.lock();
+        let count = raft_seed_counts.entry(host.to_owned()).or_default();
+        *count += 1;
+        self.rng(&format!("raft/{host}"), *count).draw(Rng::random)
     }
 
-    /// A replica runs.
-    pub fn runs(&self, host: &str, running: Running) {
-        self.inner.replicas.lock().insert((host.to_owned(), running.group.id()), running);
+    /// Records that a replica has started on `host`.
+    pub fn register_replica(&self, host: &str, replica: RunningReplica) {
+        self.inner.replicas.lock().insert((host.to_owned(), replica.group.id()), replica);
     }
 
-    /// A replica runs no more.
-    pub fn stops(&self, host: &str, group: GroupId) {
+    /// Records that a replica has stopped on `host`.
+    pub fn unregister_replica(&self, host: &str, group: GroupId) {
         self.inner.replicas.lock().remove(&(host.to_owned(), group));
     }
 
-    /// All replicas of a group that run, by host.
-    pub fn replicas(&self, group: GroupId) -> Vec<(String, Running)> {
+    /// Returns a group's running replicas with their host names.
+    pub fn replicas(&self, group: GroupId) -> Vec<(String, RunningReplica)> {
         let replicas = self.inner.replicas.lock();
         replicas.iter().filter(|((_, id), _)| *id == group).map(|((host, _), r)| (host.clone(), r.clone())).collect()
     }
 }
 
-// === impl Work ===
+// === impl ClientGuard ===
 
-impl Drop for Work {
+impl Drop for ClientGuard {
     fn drop(&mut self) {
-        self.0.inner.working.fetch_sub(1, Ordering::Relaxed);
+        self.0.inner.active_clients.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
-// === impl Dice ===
+// === impl SimRng ===
 
-impl Dice {
-    /// Draws.
+impl SimRng {
+    /// Calls `draw` with the underlying generator.
     pub fn draw<T>(&self, draw: impl FnOnce(&mut SmallRng) -> T) -> T {
         draw(&mut self.rng.lock())
     }
 
-    /// Some time from `least` to `most`.
-    pub fn time(&self, least: Duration, most: Duration) -> Duration {
-        let (least, most) = (least.as_micros() as u64, most.as_micros() as u64);
-        Duration::from_micros(self.draw(|rng| rng.random_range(least..=most)))
+    /// Returns a random duration in `min..=max`.
+    pub fn duration(&self, min: Duration, max: Duration) -> Duration {
+        let (min, max) = (min.as_micros() as u64, max.as_micros() as u64);
+        Duration::from_micros(self.draw(|rng| rng.random_range(min..=max)))
     }
 
-    /// How long a sync takes: most are as quick as the disk is, some are not.
+    /// Returns a random sync latency. 3% of syncs stall.
     pub fn sync_time(&self) -> Duration {
-        let hangs = self.draw(|rng| rng.random_bool(0.03));
-        let most = if hangs { (self.sync * 25).min(HANG) } else { self.sync };
-        self.time(Duration::ZERO, most)
+        let stalls = self.draw(|rng| rng.random_bool(0.03));
+        let max = if stalls { (self.max_sync_time * 25).min(MAX_SYNC_STALL) } else { self.max_sync_time };
+        self.duration(Duration::ZERO, max)
     }
 
-    /// How long an entry waits before it is applied, if it does.
+    /// Returns a random delay before an entry is applied, or `None` for no delay.
     pub fn apply_pause(&self) -> Option<Duration> {
         let pauses = self.draw(|rng| rng.random_bool(0.2));
-        pauses.then(|| self.time(Duration::ZERO, Duration::from_millis(30)))
+        pauses.then(|| self.duration(Duration::ZERO, Duration::from_millis(30)))
     }
 }
 
-/// Now in simulated time, milliseconds since 1970.
+/// The current simulated time, in Unix milliseconds.
 pub fn now_ms() -> u64 {
     turmoil::since_epoch().map_or(EPOCH_S * 1_000, |since| since.as_millis() as u64)
 }
 
-/// Now in simulated time, for judging.
-pub fn now() -> Now {
+/// The current simulated time and date, for evaluating checks.
+pub fn now() -> CheckTime {
     let ms = now_ms();
-    let at = Timestamp::from_millisecond(ms as i64).expect("a simulation ends long before the calendar does");
-    Now { today: at.to_zoned(TimeZone::UTC).date(), ms }
+    let at = Timestamp::from_millisecond(ms as i64).expect("simulated time should be a valid timestamp");
+    CheckTime { today: at.to_zoned(TimeZone::UTC).date(), ms }
 }

@@ -1,4 +1,6 @@
-//! What callers were told, against what the archive says: pure.
+//! Validates the responses that clients received against the audit archive's records. Does no I/O.
+//!
+//! A gap is a period for which the audit log reports that a router's records may be missing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,108 +13,114 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::workloads::Findings;
 
-/// By so much the cluster's time may differ from that of the callers.
-const SLACK: SignedDuration = SignedDuration::from_millis(100);
+/// The tolerated difference between cluster time and the clients' clock.
+const MAX_CLOCK_SKEW: SignedDuration = SignedDuration::from_millis(100);
 
-/// A caller that had no answer for so long before the end has not recovered.
-const SILENCE: SignedDuration = SignedDuration::from_secs(4);
+/// A client with no response for this long before the end of the run has not recovered.
+const MAX_SILENCE: SignedDuration = SignedDuration::from_secs(4);
 
 const ADDED: &str = "opt_out_added";
 const REMOVED: &str = "opt_out_removed";
 
-/// What a caller was told.
+/// A check that returned a definite verdict.
 #[derive(Clone, Debug)]
-pub struct Answer {
-    /// No other check has it.
+pub struct CompletedCheck {
+    /// Unique to this check.
     pub call_id: String,
-    /// What it was about.
+    /// The checked number.
     pub number: PhoneNumber,
     /// CLEAR or LISTED.
     pub verdict: Verdict,
-    /// When the caller began.
-    pub asked: Timestamp,
-    /// When it knew.
-    pub answered: Timestamp,
-    /// Whether a check has ended in an error since the answer before, as one does while the router is down.
+    /// When the request was sent.
+    pub sent_at: Timestamp,
+    /// When the response arrived.
+    pub received_at: Timestamp,
+    /// Whether any check has failed since the previous completed one, as happens while the router is down.
     pub follows_error: bool,
 }
 
-/// Each answer has one record, which says the same. Answers in a row may have none if a gap begins just where they do; it ends when the
-/// router does, at the latest. Each caller was answered until the end.
-pub fn checks(callers: &[Vec<Answer>], end: Timestamp, records: &[AuditRecord], gaps: &[AuditGap]) -> Findings {
+/// Verifies that each check has exactly one matching record, and that every client got responses until `end`.
+/// Consecutive checks may lack records if a gap starts where they do. A gap extends at most until its router exits.
+pub fn verify_checks(
+    clients: &[Vec<CompletedCheck>],
+    end: Timestamp,
+    records: &[AuditRecord],
+    gaps: &[AuditGap],
+) -> Findings {
     let mut by_call: BTreeMap<&str, Vec<&AuditRecord>> = BTreeMap::new();
     records.iter().for_each(|record| by_call.entry(&record.call_id).or_default().push(record));
-    let mut found = Findings::default();
-    for answers in callers {
-        let router = answers.iter().find_map(|answer| Some(&by_call.get(answer.call_id.as_str())?[0].router));
+    let mut findings = Findings::default();
+    for completed in clients {
+        let router = completed.iter().find_map(|check| Some(&by_call.get(check.call_id.as_str())?[0].router));
         let gaps = || gaps.iter().filter(|gap| Some(&gap.router) == router);
-        // The earliest beginning of a gap that the next answer can be in.
-        let (mut since, mut before) = (Timestamp::MIN, Timestamp::MIN);
-        for answer in answers {
-            let Answer { verdict, asked, answered, .. } = *answer;
-            since = if answer.follows_error { before } else { since };
-            before = answered + SLACK;
-            if let Some(records) = by_call.get(answer.call_id.as_str()) {
-                since = asked - SLACK;
-                found.add(1, is_told_by(answer, records));
+        // `since` is the earliest allowed start of a gap that covers the next check.
+        let (mut since, mut last_response) = (Timestamp::MIN, Timestamp::MIN);
+        for check in completed {
+            let CompletedCheck { verdict, sent_at, received_at, .. } = *check;
+            since = if check.follows_error { last_response } else { since };
+            last_response = received_at + MAX_CLOCK_SKEW;
+            if let Some(records) = by_call.get(check.call_id.as_str()) {
+                since = sent_at - MAX_CLOCK_SKEW;
+                findings.record(1, verify_record(check, records));
             } else {
-                let gap = gaps().find(|gap| holds(gap, since, answer));
-                found.add(1, gap.map(drop).ok_or_else(|| anyhow!("{verdict} at {answered} has no record")));
+                let gap = gaps().find(|gap| gap_covers(gap, since, check));
+                findings.record(1, gap.map(drop).ok_or_else(|| anyhow!("{verdict} at {received_at} has no record")));
             }
         }
-        if before < end - SILENCE {
-            found.add(1, Err(anyhow!("a caller had no answer from {before} until the end, at {end}")));
+        if last_response < end - MAX_SILENCE {
+            findings.record(1, Err(anyhow!("a client got no response from {last_response} until the end, at {end}")));
         }
     }
-    found
+    findings
 }
 
-fn is_told_by(answer: &Answer, records: &[&AuditRecord]) -> Result<()> {
-    let Answer { number, verdict, answered, .. } = answer;
-    let [record] = records else { return Err(anyhow!("{verdict} at {answered} has {} records", records.len())) };
+fn verify_record(check: &CompletedCheck, records: &[&AuditRecord]) -> Result<()> {
+    let CompletedCheck { number, verdict, received_at, .. } = check;
+    let [record] = records else { return Err(anyhow!("{verdict} at {received_at} has {} records", records.len())) };
     let is_same = record.phone_number == number.to_string() && record.verdict == verdict.to_string();
-    ensure!(is_same, "{verdict} at {answered} is recorded otherwise, as {}", record.id);
+    ensure!(is_same, "{verdict} at {received_at} does not match its record {}", record.id);
     Ok(())
 }
 
-fn holds(gap: &AuditGap, since: Timestamp, missing: &Answer) -> bool {
+fn gap_covers(gap: &AuditGap, since: Timestamp, missing: &CompletedCheck) -> bool {
     let time = |text: &String| text.parse::<Timestamp>().ok();
-    time(&gap.from).is_some_and(|from| (since..=missing.answered + SLACK).contains(&from))
-        && gap.until.as_ref().is_none_or(|until| time(until) >= Some(missing.asked - SLACK))
+    time(&gap.from).is_some_and(|from| (since..=missing.received_at + MAX_CLOCK_SKEW).contains(&from))
+        && gap.until.as_ref().is_none_or(|until| time(until) >= Some(missing.sent_at - MAX_CLOCK_SKEW))
 }
 
-/// Each number of the history has a record for each opt-out and removal that was acknowledged, and so has each entry that stands,
-/// whoever added it. Nothing is said of an entry twice.
-pub fn changes(history: &[Event], standing: &[Suppression], records: &[AuditRecord]) -> Findings {
-    let (mut found, mut seen) = (Findings::default(), BTreeSet::new());
-    let mut left: BTreeMap<(String, &str), usize> = BTreeMap::new();
+/// Verifies that there is a record for every acknowledged opt-out and removal in `history`, and for every active entry,
+/// no matter which client added it. No event may be recorded twice for one entry.
+pub fn verify_changes(history: &[Event], active: &[Suppression], records: &[AuditRecord]) -> Findings {
+    let (mut findings, mut seen) = (Findings::default(), BTreeSet::new());
+    let mut unmatched: BTreeMap<(String, &str), usize> = BTreeMap::new();
     for record in records.iter().filter(|record| [ADDED, REMOVED].contains(&record.event.as_str())) {
         if seen.insert((&record.phone_number, record.event.as_str(), record.details.get("entry_id"))) {
-            *left.entry((record.phone_number.clone(), &record.event)).or_default() += 1;
+            *unmatched.entry((record.phone_number.clone(), &record.event)).or_default() += 1;
         } else {
-            found.add(1, Err(anyhow!("record {} says {} of an entry again", record.id, record.event)));
+            findings.record(1, Err(anyhow!("record {} duplicates an entry's {} event", record.id, record.event)));
         }
     }
-    for Suppression { phone_number, suppression_id, .. } in standing {
+    for Suppression { phone_number, suppression_id, .. } in active {
         let record = seen.get(&(phone_number, ADDED, Some(suppression_id)));
-        found.add(1, record.map(drop).ok_or_else(|| anyhow!("entry {suppression_id} stands, and has no record")));
+        findings
+            .record(1, record.map(drop).ok_or_else(|| anyhow!("entry {suppression_id} is active but has no record")));
     }
-    // The removal of an opt-out that may never have been added may have found nothing to remove.
-    let mut stands = BTreeSet::new();
+    // If an opt-out was never acknowledged, its removal may have been a no-op.
+    let mut suppressed = BTreeSet::new();
     for event in history {
-        let what = match event.operation {
+        let kind = match event.operation {
             Operation::Suppress(Outcome::Acknowledged) => {
-                stands.insert(event.number);
+                suppressed.insert(event.number);
                 ADDED
             }
-            Operation::Release(Outcome::Acknowledged) if stands.remove(&event.number) => REMOVED,
+            Operation::Remove(Outcome::Acknowledged) if suppressed.remove(&event.number) => REMOVED,
             _ => continue,
         };
-        let left = left.get_mut(&(event.number.to_string(), what)).filter(|left| **left > 0);
-        let taken = left.map(|left| *left -= 1);
-        found.add(1, taken.ok_or_else(|| anyhow!("{what} at {} has no record", event.ended)));
+        let unmatched = unmatched.get_mut(&(event.number.to_string(), kind)).filter(|unmatched| **unmatched > 0);
+        let matched = unmatched.map(|unmatched| *unmatched -= 1);
+        findings.record(1, matched.ok_or_else(|| anyhow!("{kind} at {} has no record", event.ended)));
     }
-    found
+    findings
 }
 
 #[cfg(test)]
@@ -126,17 +134,17 @@ mod tests {
         Timestamp::from_second(at).expect("a time")
     }
 
-    /// One a second.
-    fn answers() -> Vec<Vec<Answer>> {
-        let answer = |at: i64| Answer {
+    /// One client with one check per second.
+    fn sample_checks() -> Vec<Vec<CompletedCheck>> {
+        let check = |at: i64| CompletedCheck {
             call_id: at.to_string(),
             number: number(212, 150),
             verdict: Verdict::Clear,
-            asked: second(at),
-            answered: second(at),
+            sent_at: second(at),
+            received_at: second(at),
             follows_error: at == 5,
         };
-        vec![(0..6).map(answer).collect()]
+        vec![(0..6).map(check).collect()]
     }
 
     fn record(call: &i64) -> AuditRecord {
@@ -144,58 +152,58 @@ mod tests {
         AuditRecord { phone_number, call_id, verdict: "CLEAR".into(), router: "a".into(), ..AuditRecord::default() }
     }
 
-    fn broken(recorded: &[i64], gaps: &[(&str, i64)]) -> usize {
+    fn count_violations(recorded: &[i64], gaps: &[(&str, i64)]) -> usize {
         let gap = |(router, from): &(&str, i64)| AuditGap {
             router: (*router).into(),
             from: second(*from).to_string(),
             ..AuditGap::default()
         };
         let (records, gaps): (Vec<_>, Vec<_>) = (recorded.iter().map(record).collect(), gaps.iter().map(gap).collect());
-        checks(&answers(), second(6), &records, &gaps).broken
+        verify_checks(&sample_checks(), second(6), &records, &gaps).violations
     }
 
     #[test]
-    fn only_a_gap_of_their_router_that_begins_with_them_excuses_answers_without_records() {
-        assert_eq!(broken(&[0, 1, 2, 3, 4, 5], &[]), 0);
-        assert_eq!(broken(&[0, 1, 2, 5], &[("a", 2)]), 0);
+    fn missing_records_need_a_gap_with_matching_router_and_start() {
+        assert_eq!(count_violations(&[0, 1, 2, 3, 4, 5], &[]), 0);
+        assert_eq!(count_violations(&[0, 1, 2, 5], &[("a", 2)]), 0);
         for gaps in [&[][..], &[("b", 2)], &[("a", 1)], &[("a", 5)]] {
-            assert_eq!(broken(&[0, 1, 2, 5], gaps), 2, "{gaps:?}");
+            assert_eq!(count_violations(&[0, 1, 2, 5], gaps), 2, "{gaps:?}");
         }
-        assert_eq!(broken(&[0, 2, 3, 5], &[("a", 0)]), 1, "a gap without an end excuses no later ones");
-        assert_eq!(broken(&[0, 1, 2], &[("a", 2)]), 1, "nor those of a router that was started again");
+        assert_eq!(count_violations(&[0, 2, 3, 5], &[("a", 0)]), 1, "an open-ended gap must not cover later losses");
+        assert_eq!(count_violations(&[0, 1, 2], &[("a", 2)]), 1, "a gap must not extend past a router restart");
     }
 
     #[test]
-    fn a_second_record_or_one_of_another_verdict_is_found() {
-        assert_eq!(broken(&[0, 1, 2, 3, 3, 4, 5], &[]), 1);
+    fn detects_duplicate_or_mismatched_record() {
+        assert_eq!(count_violations(&[0, 1, 2, 3, 3, 4, 5], &[]), 1);
         let mut records: Vec<_> = [0, 1, 2, 3, 4, 5].iter().map(record).collect();
         records[2].verdict = "LISTED".into();
-        assert_eq!(checks(&answers(), second(6), &records, &[]).broken, 1);
+        assert_eq!(verify_checks(&sample_checks(), second(6), &records, &[]).violations, 1);
     }
 
     #[test]
-    fn a_caller_that_is_not_answered_any_more_is_found() {
+    fn detects_client_that_stops_getting_responses() {
         let records: Vec<_> = [0, 1, 2, 3, 4, 5].iter().map(record).collect();
-        assert_eq!(checks(&answers(), second(20), &records, &[]).broken, 1);
+        assert_eq!(verify_checks(&sample_checks(), second(20), &records, &[]).violations, 1);
     }
 
     #[test]
-    fn a_change_without_its_record_or_with_two_is_found() {
+    fn detects_missing_or_duplicate_change_record() {
         let number = number(212, 150);
         let event = |operation| Event { client: 0, number, started: Moment(0), ended: Moment(1), operation };
-        let (done, unknown) = (Outcome::Acknowledged, Outcome::Unknown);
+        let (acked, unknown) = (Outcome::Acknowledged, Outcome::Unknown);
         let history = [
-            Operation::Suppress(done),
-            Operation::Release(done),
+            Operation::Suppress(acked),
+            Operation::Remove(acked),
             Operation::Suppress(unknown),
-            Operation::Release(done),
+            Operation::Remove(acked),
         ];
-        let broken = |events: &[&str]| {
+        let violations = |events: &[&str]| {
             let record = |event: &&str| AuditRecord { event: (*event).into(), ..record(&0) };
-            changes(&history.clone().map(event), &[], &events.iter().map(record).collect::<Vec<_>>()).broken
+            verify_changes(&history.clone().map(event), &[], &events.iter().map(record).collect::<Vec<_>>()).violations
         };
-        assert_eq!(broken(&[ADDED, REMOVED]), 0);
-        assert_eq!([broken(&[ADDED]), broken(&[REMOVED]), broken(&[ADDED, REMOVED, ADDED])], [1; 3]);
-        assert_eq!(changes(&[], &[Suppression::default()], &[]).broken, 1, "an entry stands without a record");
+        assert_eq!(violations(&[ADDED, REMOVED]), 0);
+        assert_eq!([violations(&[ADDED]), violations(&[REMOVED]), violations(&[ADDED, REMOVED, ADDED])], [1; 3]);
+        assert_eq!(verify_changes(&[], &[Suppression::default()], &[]).violations, 1, "an active entry needs a record");
     }
 }

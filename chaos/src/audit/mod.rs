@@ -1,7 +1,10 @@
-//! The audit log under faults: [`callers`] ask with call ids, and in the end the [`ledger`] holds all that anybody was told against the
-//! archive's records.
+//! Verifies the audit log under faults. [`clients`] send checks with unique call IDs, and at the end [`ledger`]
+//! validates every response against the archived records.
+//!
+//! A strict tenant gets its response only after the record is replicated. A best-effort tenant may lose records when a
+//! router dies, but the log must then report a gap.
 
-mod callers;
+mod clients;
 mod ledger;
 
 use std::ops::Range;
@@ -10,123 +13,144 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use dnc_client::Client;
 use dnc_proto::v1;
-use dnc_tests::cluster::Contact;
+use dnc_tests::cluster::RouterEndpoint;
 use dnc_tests::history::Event;
-use dnc_tests::numbers::Numbers;
+use dnc_tests::numbers::TestNumbers;
 use dnc_tests::wait::until;
 use jiff::Timestamp;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use self::ledger::Answer;
+use self::ledger::CompletedCheck;
 use crate::workloads::Findings;
 
-/// A tenant that nobody else asks for, how its checks are recorded, and the pauses between them in milliseconds.
-type Tenant = (&'static str, &'static str, Range<u64>);
-/// Its checks send the other's records along, so they are few: else a router that dies would lose none.
-const STRICT: Tenant = ("strict", "strict", 0..250);
-const BEST_EFFORT: Tenant = ("best-effort", "best_effort", 10..30);
+/// A dedicated test tenant: its name, its recording mode, and the range of pauses between its checks in milliseconds.
+type TenantSpec = (&'static str, &'static str, Range<u64>);
+/// Strict checks also flush the best-effort tenant's records. They must be infrequent, or a killed router would never
+/// lose any.
+const STRICT: TenantSpec = ("strict", "strict", 0..250);
+const BEST_EFFORT: TenantSpec = ("best-effort", "best_effort", 10..30);
 
-/// Time for all that waits to be archived, and for a router's silence to be named, which takes 15 seconds.
-const LIMIT: Duration = Duration::from_secs(40);
+/// Allows for archiving all pending records and for reporting a silent router's gap, which takes 15 seconds.
+const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(40);
 
-/// Callers that ask.
-pub struct Audit {
-    routers: Vec<Contact>,
+/// The running clients of both audited tenants.
+pub struct AuditWorkload {
+    routers: Vec<RouterEndpoint>,
     stop: CancellationToken,
-    strict: JoinSet<Result<Vec<Answer>>>,
-    best_effort: JoinSet<Result<Vec<Answer>>>,
+    strict: JoinSet<Result<Vec<CompletedCheck>>>,
+    best_effort: JoinSet<Result<Vec<CompletedCheck>>>,
 }
 
-/// What they were told, caller by caller.
-pub struct Answers {
-    routers: Vec<Contact>,
-    end: Timestamp,
-    strict: Vec<Vec<Answer>>,
-    best_effort: Vec<Vec<Answer>>,
+/// The responses that each client received.
+pub struct AuditHistory {
+    routers: Vec<RouterEndpoint>,
+    stopped_at: Timestamp,
+    strict: Vec<Vec<CompletedCheck>>,
+    best_effort: Vec<Vec<CompletedCheck>>,
 }
 
-/// What was found of each promise.
+/// The findings for each audit guarantee.
 #[derive(Clone, Debug, Default)]
 pub struct AuditFindings {
-    /// Answers to the strict tenant.
+    /// The strict tenant's checks.
     pub strict: Findings,
-    /// Answers to the other one.
+    /// The best-effort tenant's checks.
     pub best_effort: Findings,
     /// Opt-outs and removals.
     pub changes: Findings,
-    /// Blocks of the archive.
+    /// The integrity of the archive's blocks.
     pub archive: Findings,
 }
 
-// === impl Audit ===
+// === impl AuditWorkload ===
 
-impl Audit {
-    /// Makes the tenants, and has each of them ask each router.
-    pub async fn begin(routers: &[Contact], numbers: &Numbers) -> Result<Audit> {
+impl AuditWorkload {
+    /// Creates the tenants, and starts one client per tenant and router.
+    pub async fn start(routers: &[RouterEndpoint], numbers: &TestNumbers) -> Result<AuditWorkload> {
         let stop = CancellationToken::new();
-        let begin = async |(tenant, recording, pause_ms): Tenant| {
-            let client = Contact::client(routers)?;
-            let holds = Some(v1::Holds { everything: true, ..v1::Holds::default() });
-            client.create_tenant(v1::CreateTenantRequest { name: tenant.into(), holds, ..Default::default() }).await?;
+        let start_tenant = async |(tenant, recording, pause_ms): TenantSpec| {
+            let client = RouterEndpoint::client(routers)?;
+            let subscriptions = Some(v1::Holds { everything: true, ..v1::Holds::default() });
+            client
+                .create_tenant(v1::CreateTenantRequest {
+                    name: tenant.into(),
+                    holds: subscriptions,
+                    ..Default::default()
+                })
+                .await?;
             let policy = v1::SetAuditPolicyRequest { recording: recording.into(), ..Default::default() };
             client.for_tenant(tenant)?.set_audit_policy(policy).await?;
-            let asked = [numbers.clear[0], numbers.listed[0]];
-            let ask = |router: &Contact| callers::ask(router.clone(), tenant, asked, pause_ms.clone(), stop.clone());
-            anyhow::Ok(routers.iter().map(ask).collect())
+            let test_numbers = [numbers.clear[0], numbers.listed[0]];
+            let client_task = |router: &RouterEndpoint| {
+                clients::run_checks(router.clone(), tenant, test_numbers, pause_ms.clone(), stop.clone())
+            };
+            anyhow::Ok(routers.iter().map(client_task).collect())
         };
-        let (strict, best_effort) = (begin(STRICT).await?, begin(BEST_EFFORT).await?);
-        Ok(Audit { routers: routers.to_vec(), stop, strict, best_effort })
+        let (strict, best_effort) = (start_tenant(STRICT).await?, start_tenant(BEST_EFFORT).await?);
+        Ok(AuditWorkload { routers: routers.to_vec(), stop, strict, best_effort })
     }
 
-    /// Ends the callers.
-    pub async fn stop(self) -> Result<Answers> {
-        let end = Timestamp::now();
+    /// Stops the clients and collects their responses.
+    pub async fn stop(self) -> Result<AuditHistory> {
+        let stopped_at = Timestamp::now();
         self.stop.cancel();
-        let told = async |callers: JoinSet<_>| callers.join_all().await.into_iter().collect::<Result<Vec<_>>>();
-        Ok(Answers {
+        let join = async |tasks: JoinSet<_>| tasks.join_all().await.into_iter().collect::<Result<Vec<_>>>();
+        Ok(AuditHistory {
             routers: self.routers,
-            end,
-            strict: told(self.strict).await?,
-            best_effort: told(self.best_effort).await?,
+            stopped_at,
+            strict: join(self.strict).await?,
+            best_effort: join(self.best_effort).await?,
         })
     }
 }
 
-// === impl Answers ===
+// === impl AuditHistory ===
 
-impl Answers {
-    /// Reads the archive until it has all that it must have, or the time is over; what was found last.
-    pub async fn judge(&self, history: &[Event]) -> Result<AuditFindings> {
-        // Whoever reads the archive has it filled first, which would hide that the routers do not by themselves.
-        let client = Contact::client(&self.routers)?;
-        until(LIMIT, "the routers to archive by themselves", || async {
-            Ok((client.audit_status().await?.archived_at.parse::<Timestamp>()? >= self.end).then_some(()))
+impl AuditHistory {
+    /// Polls the archive until it passes validation or the wait times out, and returns the latest findings.
+    pub async fn validate(&self, history: &[Event]) -> Result<AuditFindings> {
+        // Reading the archive triggers archiving, which would hide a failure of the routers to archive automatically.
+        let client = RouterEndpoint::client(&self.routers)?;
+        until(ARCHIVE_TIMEOUT, "the routers to archive automatically", || async {
+            Ok((client.audit_status().await?.archived_at.parse::<Timestamp>()? >= self.stopped_at).then_some(()))
         })
         .await?;
         let last = std::cell::RefCell::new(None);
-        let ended = until(LIMIT, "the archive to be read", || async {
-            let found = self.look(&client, history).await?;
-            let holds = found.promises().iter().all(|(_, found)| found.broken == 0);
-            last.replace(Some(found));
-            Ok(holds.then_some(()))
+        let result = until(ARCHIVE_TIMEOUT, "the archive to be read", || async {
+            let findings = self.validate_once(&client, history).await?;
+            let passed = findings.guarantees().iter().all(|(_, findings)| findings.violations == 0);
+            last.replace(Some(findings));
+            Ok(passed.then_some(()))
         })
         .await;
-        last.take().ok_or_else(|| ended.expect_err("it ends well only after a look"))
+        last.take().ok_or_else(|| result.expect_err("a successful wait should have stored findings"))
     }
 
-    async fn look(&self, client: &Client, history: &[Event]) -> Result<AuditFindings> {
-        let verified = client.verify_audit().await.context("verify the archive")?;
-        let archive =
-            Findings { checked: verified.blocks as usize, broken: verified.faults.len(), told: verified.faults };
-        if archive.broken > 0 {
+    async fn validate_once(&self, client: &Client, history: &[Event]) -> Result<AuditFindings> {
+        let verification = client.verify_audit().await.context("verify the archive")?;
+        let archive = Findings {
+            checked: verification.blocks as usize,
+            violations: verification.faults.len(),
+            messages: verification.faults,
+        };
+        if archive.violations > 0 {
             return Ok(AuditFindings { archive, ..AuditFindings::default() });
         }
-        let checks = async |(tenant, ..): Tenant| records(&client.clone().for_tenant(tenant)?, "checks").await;
+        let checks = async |(tenant, ..): TenantSpec| records(&client.clone().for_tenant(tenant)?, "checks").await;
         Ok(AuditFindings {
-            strict: ledger::checks(&self.strict, self.end, &checks(STRICT).await?, &[]),
-            best_effort: ledger::checks(&self.best_effort, self.end, &checks(BEST_EFFORT).await?, &verified.gaps),
-            changes: ledger::changes(history, &standing(client).await?, &records(client, "changes").await?),
+            strict: ledger::verify_checks(&self.strict, self.stopped_at, &checks(STRICT).await?, &[]),
+            best_effort: ledger::verify_checks(
+                &self.best_effort,
+                self.stopped_at,
+                &checks(BEST_EFFORT).await?,
+                &verification.gaps,
+            ),
+            changes: ledger::verify_changes(
+                history,
+                &active_suppressions(client).await?,
+                &records(client, "changes").await?,
+            ),
             archive,
         })
     }
@@ -135,18 +159,18 @@ impl Answers {
 // === impl AuditFindings ===
 
 impl AuditFindings {
-    /// Each promise, with what was found of it.
-    pub fn promises(&self) -> [(&'static str, &Findings); 4] {
+    /// Returns each guarantee's description and findings.
+    pub fn guarantees(&self) -> [(&'static str, &Findings); 4] {
         [
-            ("every strict answer has its record", &self.strict),
-            ("other answers lack one only in a named gap", &self.best_effort),
+            ("every strict check is recorded", &self.strict),
+            ("other checks are recorded or in a reported gap", &self.best_effort),
             ("every acknowledged change is recorded once", &self.changes),
             ("the archive is intact", &self.archive),
         ]
     }
 }
 
-/// All records of a kind of the client's tenant.
+/// Fetches all audit records of `kind` for the client's tenant.
 async fn records(client: &Client, kind: &str) -> Result<Vec<v1::AuditRecord>> {
     let filter = Some(v1::AuditFilter { kind: kind.into(), ..v1::AuditFilter::default() });
     let (mut request, mut all) = (v1::SearchAuditRequest { filter, limit: 1_000, cursor: String::new() }, Vec::new());
@@ -161,8 +185,8 @@ async fn records(client: &Client, kind: &str) -> Result<Vec<v1::AuditRecord>> {
     }
 }
 
-/// All opt-outs of the client's tenant that stand.
-async fn standing(client: &Client) -> Result<Vec<v1::Suppression>> {
+/// Fetches all active opt-outs of the client's tenant.
+async fn active_suppressions(client: &Client) -> Result<Vec<v1::Suppression>> {
     let (mut request, mut all) = (v1::SearchSuppressionsRequest { limit: 1_000, ..Default::default() }, Vec::new());
     loop {
         let page = client.search_suppressions(request.clone()).await.context("search the opt-outs")?;

@@ -1,4 +1,4 @@
-//! What the shim in a process is told, as it reads it: a small file of numbers, mapped by both.
+//! The control file of the preloaded fault injection library (`shim.c`): a few integers that the shim maps into memory.
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
@@ -6,50 +6,50 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
-/// The numbers of `struct control`, in their order.
+/// The fields of `struct control` in `shim.c`, in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Told {
-    /// Not 0: fsync does not come back.
+pub enum ControlField {
+    /// If nonzero, fsync blocks after `value - 1` more calls.
     Stall = 0,
-    /// Not 0: fsync fails with this error number.
+    /// If nonzero, fsync fails with this errno.
     Fail = 1,
-    /// How much the clock on the wall is ahead, seconds.
-    ClockS = 2,
-    /// How many calls were harmed; the shim writes it.
-    Harmed = 3,
+    /// The wall clock offset, in seconds.
+    ClockOffset = 2,
+    /// The number of calls that a fault has affected. Incremented by the shim.
+    AffectedCalls = 3,
 }
 
-const NUMBERS: usize = 4;
-const WIDTH: usize = 8;
+const FIELD_COUNT: usize = 4;
+const FIELD_BYTES: usize = 8;
 
 /// The control file of one process.
 #[derive(Clone, Debug)]
-pub struct Control(PathBuf);
+pub struct ControlFile(PathBuf);
 
-// === impl Control ===
+// === impl ControlFile ===
 
-impl Control {
-    /// A file that asks for nothing.
-    pub fn create(path: &Path) -> Result<Control> {
-        fs::write(path, [0; NUMBERS * WIDTH]).with_context(|| format!("write {}", path.display()))?;
-        Ok(Control(path.to_owned()))
+impl ControlFile {
+    /// Creates a control file with all faults disabled.
+    pub fn create(path: &Path) -> Result<ControlFile> {
+        fs::write(path, [0; FIELD_COUNT * FIELD_BYTES]).with_context(|| format!("write {}", path.display()))?;
+        Ok(ControlFile(path.to_owned()))
     }
 
-    /// Tells it one thing.
-    pub fn tell(&self, what: Told, value: i64) -> Result<()> {
+    /// Overwrites one field.
+    pub fn set(&self, field: ControlField, value: i64) -> Result<()> {
         let file = File::options().write(true).open(&self.0).context("open a control file")?;
-        file.write_all_at(&value.to_ne_bytes(), at(what)).context("write a control file")
+        file.write_all_at(&value.to_ne_bytes(), offset(field)).context("write a control file")
     }
 
-    /// Reads one number.
-    pub fn read(&self, what: Told) -> Result<i64> {
-        let mut bytes = [0; WIDTH];
+    /// Reads one field.
+    pub fn read(&self, field: ControlField) -> Result<i64> {
+        let mut bytes = [0; FIELD_BYTES];
         let file = File::open(&self.0).context("open a control file")?;
-        file.read_exact_at(&mut bytes, at(what)).context("read a control file")?;
+        file.read_exact_at(&mut bytes, offset(field)).context("read a control file")?;
         Ok(i64::from_ne_bytes(bytes))
     }
 }
 
-fn at(what: Told) -> u64 {
-    (what as usize * WIDTH) as u64
+fn offset(field: ControlField) -> u64 {
+    (field as usize * FIELD_BYTES) as u64
 }

@@ -1,4 +1,4 @@
-//! A small disk: a file system in memory where a process keeps its data, and a file that fills it.
+//! A size-limited tmpfs for a process's data directory, used to simulate a full disk.
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
@@ -7,33 +7,32 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, bail};
 use dnc_tests::command::run;
 
-/// How large it is: room for a node of the workload several times over.
+/// Several times the space that a node needs for the test workload.
 const SIZE: &str = "512m";
 
-/// What fills it.
-const FILLER: &str = "filler";
+const FILLER_FILE: &str = "filler";
 
-/// Taken at once while it is being filled.
-const CHUNK: usize = 64 << 10;
+/// The initial write size when filling the disk.
+const CHUNK_BYTES: usize = 64 << 10;
 
-/// One such disk; gone when it is dropped.
+/// A mounted tmpfs that is unmounted on drop.
 #[derive(Debug)]
 pub struct SmallDisk(PathBuf);
 
 // === impl SmallDisk ===
 
 impl SmallDisk {
-    /// Puts one where a process will keep its data.
-    pub fn mount(data: &Path) -> Result<SmallDisk> {
-        fs::create_dir_all(data).with_context(|| format!("make {}", data.display()))?;
-        run("mount", &["-t", "tmpfs", "-o", &format!("size={SIZE}"), "tmpfs", &data.display().to_string()])?;
-        Ok(SmallDisk(data.to_owned()))
+    /// Mounts a new tmpfs at `data_dir`.
+    pub fn mount(data_dir: &Path) -> Result<SmallDisk> {
+        fs::create_dir_all(data_dir).with_context(|| format!("create {}", data_dir.display()))?;
+        run("mount", &["-t", "tmpfs", "-o", &format!("size={SIZE}"), "tmpfs", &data_dir.display().to_string()])?;
+        Ok(SmallDisk(data_dir.to_owned()))
     }
 
-    /// Fills it to the last byte.
+    /// Writes a filler file until no space remains.
     pub fn fill(&self) -> Result<()> {
-        let mut file = File::create(self.0.join(FILLER)).context("make a file")?;
-        let mut chunk = CHUNK;
+        let mut file = File::create(self.0.join(FILLER_FILE)).context("create the filler file")?;
+        let mut chunk = CHUNK_BYTES;
         while chunk > 0 {
             match file.write(&vec![0xa5; chunk]) {
                 Ok(_) => {}
@@ -44,15 +43,15 @@ impl SmallDisk {
         Ok(())
     }
 
-    /// There is room again.
-    pub fn drain(&self) -> Result<()> {
-        fs::remove_file(self.0.join(FILLER)).context("delete what fills a disk")
+    /// Deletes the filler file.
+    pub fn free_space(&self) -> Result<()> {
+        fs::remove_file(self.0.join(FILLER_FILE)).context("delete the filler file")
     }
 }
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        // Lazily: its process may not have ended yet.
+        // Unmount lazily, because the process may not have exited yet.
         let _ = run("umount", &["-l", &self.0.display().to_string()]);
     }
 }

@@ -1,8 +1,8 @@
-//! Takes from a stopped process's files what it had not synced, as the loss of power would.
+//! Simulates power loss by discarding the unsynced data in a stopped process's files.
 //!
-//! Mostly a file ends where it was synced last; one that was never synced is empty. Of a log of writes the length may stay,
-//! and any of the pages that were not synced reads as zeros. What is not played: names that were changed without a sync of
-//! their folder, and bytes that were written over others.
+//! A file is normally truncated to its length at the last sync, or to 0 if it was never synced. A write-ahead log may
+//! instead keep its length, with random unsynced pages zeroed. Renames without a directory sync and in-place overwrites
+//! are not modeled.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata};
@@ -15,81 +15,86 @@ use anyhow::{Context, Result};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
-use super::damage::Which;
+use super::corrupt::FileKind;
 
-/// One file for ever: a number may be given to another file later, which is born later.
-type Id = (u64, i64, u32);
+/// The inode number and creation time (seconds, nanoseconds). The time is needed because inode numbers are reused.
+type FileId = (u64, i64, u32);
 
-/// What a file system writes whole or not at all.
-const PAGE: u64 = 4_096;
+/// The unit that a file system writes atomically.
+const PAGE_BYTES: u64 = 4_096;
 
-/// How long each file was when it was synced last.
+/// The length of each file at its last sync.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Synced(BTreeMap<Id, u64>);
+pub struct SyncedLengths(BTreeMap<FileId, u64>);
 
-// === impl Synced ===
+// === impl SyncedLengths ===
 
-impl Synced {
-    /// Reads what the shim wrote down: number, time of birth, length. A line without an end was not finished.
-    pub fn read(text: &str) -> Synced {
+impl SyncedLengths {
+    /// Parses the sync log that `shim.c` writes. Each line has an inode number, a creation time and a length. An
+    /// unterminated line is incomplete and ignored.
+    pub fn parse(text: &str) -> SyncedLengths {
         let mut synced = BTreeMap::new();
         for line in text.split_inclusive('\n').filter_map(|line| line.strip_suffix('\n')) {
-            let mut words = line.split(' ');
-            let mut word = || words.next();
-            let read = || -> Option<(Id, u64)> {
-                let id = (word()?.parse().ok()?, word()?.parse().ok()?, word()?.parse().ok()?);
-                Some((id, word()?.parse().ok()?))
+            let mut fields = line.split(' ');
+            let mut next_field = || fields.next();
+            let parse_line = || -> Option<(FileId, u64)> {
+                let id = (next_field()?.parse().ok()?, next_field()?.parse().ok()?, next_field()?.parse().ok()?);
+                Some((id, next_field()?.parse().ok()?))
             };
             // Later lines replace earlier ones.
-            synced.extend({ read }());
+            synced.extend({ parse_line }());
         }
-        Synced(synced)
+        SyncedLengths(synced)
     }
 
-    /// Takes from every file in a folder what was not synced; how many bytes are gone.
-    pub fn lose_the_rest(&self, folder: &Path) -> Result<u64> {
-        let mut gone = 0;
-        for entry in fs::read_dir(folder).with_context(|| format!("list {}", folder.display()))? {
+    /// Discards the unsynced data of every file under `dir`, and returns the number of bytes lost.
+    pub fn discard_unsynced(&self, dir: &Path) -> Result<u64> {
+        let mut lost_bytes = 0;
+        for entry in fs::read_dir(dir).with_context(|| format!("list {}", dir.display()))? {
             let path = entry?.path();
-            let metadata = fs::symlink_metadata(&path).with_context(|| format!("look at {}", path.display()))?;
+            let metadata = fs::symlink_metadata(&path).with_context(|| format!("stat {}", path.display()))?;
             if metadata.is_dir() {
-                gone += self.lose_the_rest(&path)?;
+                lost_bytes += self.discard_unsynced(&path)?;
             } else if metadata.is_file() {
-                let synced = self.0.get(&id(&metadata)?).copied().unwrap_or(0).min(metadata.len());
-                // The same file loses the same each time.
-                let mut dice = SmallRng::seed_from_u64(metadata.len());
-                let is_log = path.extension().is_some_and(|extension| extension == Which::Log.extension());
+                let synced = self.0.get(&file_id(&metadata)?).copied().unwrap_or(0).min(metadata.len());
+                // Seed from the length, so that the same file always loses the same data.
+                let mut rng = SmallRng::seed_from_u64(metadata.len());
+                let is_log = path.extension().is_some_and(|extension| extension == FileKind::Log.extension());
                 let lost = File::options().write(true).open(&path).and_then(|file| {
-                    if is_log && dice.random_bool(0.5) {
-                        return blank(&file, synced, metadata.len(), &mut dice);
+                    if is_log && rng.random_bool(0.5) {
+                        return zero_random_pages(&file, synced, metadata.len(), &mut rng);
                     }
                     file.set_len(synced).map(|()| metadata.len() - synced)
                 });
-                gone += lost.with_context(|| format!("cut {}", path.display()))?;
+                lost_bytes += lost.with_context(|| format!("truncate {}", path.display()))?;
             }
         }
-        Ok(gone)
+        Ok(lost_bytes)
     }
 }
 
-/// Has some of the pages in `from..to` read as zeros; how many bytes that are.
-fn blank(file: &File, from: u64, to: u64, dice: &mut SmallRng) -> io::Result<u64> {
-    let (mut at, mut gone) = (from, 0);
-    while at < to {
-        let end = ((at / PAGE + 1) * PAGE).min(to);
-        if dice.random_bool(0.5) {
-            file.write_all_at(&[0; PAGE as usize][..(end - at) as usize], at)?;
-            gone += end - at;
+/// Zeroes random pages in `from..to`, and returns the number of bytes zeroed.
+fn zero_random_pages(file: &File, from: u64, to: u64, rng: &mut SmallRng) -> io::Result<u64> {
+    let (mut offset, mut lost_bytes) = (from, 0);
+    while offset < to {
+        let end = ((offset / PAGE_BYTES + 1) * PAGE_BYTES).min(to);
+        if rng.random_bool(0.5) {
+            file.write_all_at(&[0; PAGE_BYTES as usize][..(end - offset) as usize], offset)?;
+            lost_bytes += end - offset;
         }
-        at = end;
+        offset = end;
     }
-    Ok(gone)
+    Ok(lost_bytes)
 }
 
-fn id(metadata: &Metadata) -> Result<Id> {
-    let born = metadata.created().context("this file system does not say when files were made")?;
-    let born = born.duration_since(UNIX_EPOCH).context("a file of before 1970")?;
-    Ok((metadata.ino(), i64::try_from(born.as_secs()).context("a time")?, born.subsec_nanos()))
+fn file_id(metadata: &Metadata) -> Result<FileId> {
+    let created = metadata.created().context("this file system does not record creation times")?;
+    let created = created.duration_since(UNIX_EPOCH).context("creation time before 1970")?;
+    Ok((
+        metadata.ino(),
+        i64::try_from(created.as_secs()).context("creation time out of range")?,
+        created.subsec_nanos(),
+    ))
 }
 
 #[cfg(test)]
@@ -97,45 +102,48 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_finished_line_of_a_file_counts() {
-        let synced = Synced::read("7 100 5 10\n8 100 6 1\n7 100 5 30\n7 100 5 4");
+    fn last_complete_line_per_file_wins() {
+        let synced = SyncedLengths::parse("7 100 5 10\n8 100 6 1\n7 100 5 30\n7 100 5 4");
         assert_eq!(synced.0, BTreeMap::from([((7, 100, 5), 30), ((8, 100, 6), 1)]));
     }
 
     #[test]
-    fn files_are_cut_back_to_what_was_synced() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let [kept, cut, never] = ["kept", "cut", "never"].map(|name| folder.path().join(name));
-        for path in [&kept, &cut, &never] {
+    fn files_are_truncated_to_synced_length() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let [kept, truncated, never_synced] = ["kept", "cut", "never"].map(|name| dir.path().join(name));
+        for path in [&kept, &truncated, &never_synced] {
             fs::write(path, "0123456789").expect("written");
         }
-        let of = |path| id(&fs::metadata(path).expect("there")).expect("born");
-        // A file may have become shorter since.
-        let synced = Synced(BTreeMap::from([(of(&kept), 40), (of(&cut), 4)]));
-        assert_eq!(synced.lose_the_rest(folder.path()).expect("cut"), 16);
-        let length = |path| fs::metadata(path).expect("there").len();
-        assert_eq!((length(&kept), length(&cut), length(&never)), (10, 4, 0));
+        let id_of = |path| file_id(&fs::metadata(path).expect("metadata")).expect("file ID");
+        // A file may have shrunk since its last sync.
+        let synced = SyncedLengths(BTreeMap::from([(id_of(&kept), 40), (id_of(&truncated), 4)]));
+        assert_eq!(synced.discard_unsynced(dir.path()).expect("cut"), 16);
+        let length = |path| fs::metadata(path).expect("metadata").len();
+        assert_eq!((length(&kept), length(&truncated), length(&never_synced)), (10, 4, 0));
     }
 
     #[test]
-    fn of_a_log_the_end_is_gone_or_pages_of_it_are_blank() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("000007.log");
-        let (mut cut, mut blanked) = (0, 0);
+    fn unsynced_log_tail_is_truncated_or_partly_zeroed() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let path = dir.path().join("000007.log");
+        let (mut truncated, mut zeroed) = (0, 0);
         for length in 30_000..30_040 {
             fs::write(&path, vec![7; length]).expect("written");
-            let synced = Synced(BTreeMap::from([(id(&fs::metadata(&path).expect("there")).expect("born"), 5_000)]));
-            let gone = synced.lose_the_rest(folder.path()).expect("cut");
-            let left = fs::read(&path).expect("read");
-            assert!(left[..5_000].iter().all(|byte| *byte == 7), "what was synced stays");
-            if left.len() == 5_000 {
-                cut += 1;
+            let synced = SyncedLengths(BTreeMap::from([(
+                file_id(&fs::metadata(&path).expect("metadata")).expect("file ID"),
+                5_000,
+            )]));
+            let lost_bytes = synced.discard_unsynced(dir.path()).expect("cut");
+            let contents = fs::read(&path).expect("read");
+            assert!(contents[..5_000].iter().all(|byte| *byte == 7), "synced data should be intact");
+            if contents.len() == 5_000 {
+                truncated += 1;
             } else {
-                assert_eq!(left.len(), length);
-                assert_eq!(left.iter().filter(|byte| **byte == 0).count() as u64, gone);
-                blanked += 1;
+                assert_eq!(contents.len(), length);
+                assert_eq!(contents.iter().filter(|byte| **byte == 0).count() as u64, lost_bytes);
+                zeroed += 1;
             }
         }
-        assert!(cut > 0 && blanked > 0, "{cut} cut, {blanked} blanked");
+        assert!(truncated > 0 && zeroed > 0, "{truncated} truncated, {zeroed} zeroed");
     }
 }

@@ -1,53 +1,66 @@
-//! The archive of the audit log fails, or whoever writes it does.
+//! Scenarios in which the audit archive, or the router that writes it, fails.
 
 use dnc_tests::process::Role;
 use rand::Rng;
 use rand::rngs::StdRng;
 
-use super::{PLAIN, Scenario, WHOLE, ms};
-use crate::plan::{Act, Group, Who};
+use super::{DEFAULTS, Scenario, WAIT_HEALTHY, random_ms};
+use crate::plan::{Action, Target, TargetSet};
 
-/// All scenarios of this kind.
+/// The audit archive scenarios.
 pub const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "archive-away",
-        proves: "the archive is gone for a while, and a node is killed meanwhile: no check fails, and all records wait for it",
+        proves: "a node is killed while the archive is unavailable: no check fails, and no record is lost",
         needs_audit: true,
-        round: |dice| {
-            let leader = Group::one(Who::Leader);
-            let (kill, start) = (Act::Kill(leader.clone()), Act::Start(leader));
-            let (before, after) = (Act::Hold(ms(dice, 2_500, 4_000)), Act::Hold(ms(dice, 0, 4_000)));
-            vec![Act::TakeArchive, before, kill, after, Act::ReturnArchive, start, WHOLE]
+        round: |rng| {
+            let leader = TargetSet::one(Target::Leader);
+            let (kill, start) = (Action::Kill(leader.clone()), Action::Start(leader));
+            let (before, after) =
+                (Action::Sleep(random_ms(rng, 2_500, 4_000)), Action::Sleep(random_ms(rng, 0, 4_000)));
+            vec![Action::HideArchive, before, kill, after, Action::UnhideArchive, start, WAIT_HEALTHY]
         },
-        ..PLAIN
+        ..DEFAULTS
     },
     Scenario {
         name: "archivers-stall",
-        proves: "both routers hang while they write the archive, and one goes on long after the other: no record is lost or there twice",
+        proves: "both routers stall while archiving and resume at different times: no record is lost or duplicated",
         needs_audit: true,
-        round: |dice| {
-            let first = dice.random_range(0..2);
-            let [sooner, later] = [first, 1 - first].map(|router| Act::Soothe(Group::one(Who::Router(router))));
-            let [stall, both] = stalled(dice);
-            vec![stall, both, sooner, Act::Hold(ms(dice, 0, 4_000)), later, WHOLE]
+        round: |rng| {
+            let first = rng.random_range(0..2);
+            let [heal_first, heal_second] =
+                [first, 1 - first].map(|router| Action::HealDiskAndClock(TargetSet::one(Target::Router(router))));
+            let [stall, wait] = stall_archivers(rng);
+            vec![stall, wait, heal_first, Action::Sleep(random_ms(rng, 0, 4_000)), heal_second, WAIT_HEALTHY]
         },
-        ..PLAIN
+        ..DEFAULTS
     },
     Scenario {
         name: "power-cut-while-archiving",
-        proves: "the power goes while routers are in the middle of writing the archive: it is intact, and has all records",
+        proves: "the power fails while routers write the archive: it stays intact and has all records",
         needs_audit: true,
         may_fail: true,
-        round: |dice| {
-            let (routers, everybody) = (Group::All(Role::Router), Group::everybody());
-            let [stall, hold] = stalled(dice);
-            vec![stall, hold, Act::PowerCut(everybody.clone()), Act::Soothe(routers), Act::Start(everybody), WHOLE]
+        round: |rng| {
+            let (routers, cluster) = (TargetSet::All(Role::Router), TargetSet::whole_cluster());
+            let [stall, wait] = stall_archivers(rng);
+            vec![
+                stall,
+                wait,
+                Action::PowerCut(cluster.clone()),
+                Action::HealDiskAndClock(routers),
+                Action::Start(cluster),
+                WAIT_HEALTHY,
+            ]
         },
-        ..PLAIN
+        ..DEFAULTS
     },
 ];
 
-/// The router that archives hangs at any step of a round, which has some twenty syncs; the other takes over, and hangs too.
-fn stalled(dice: &mut StdRng) -> [Act; 2] {
-    [Act::StallAfter(Group::All(Role::Router), dice.random_range(0..24)), Act::Hold(ms(dice, 10_000, 12_000))]
+/// Stalls the archiving router at a random step of an archiving pass, which has about 20 syncs. The other router takes
+/// over and stalls too.
+fn stall_archivers(rng: &mut StdRng) -> [Action; 2] {
+    [
+        Action::StallSyncAfter(TargetSet::All(Role::Router), rng.random_range(0..24)),
+        Action::Sleep(random_ms(rng, 10_000, 12_000)),
+    ]
 }

@@ -1,68 +1,68 @@
-//! A whole zone or the whole cluster is lost.
+//! Scenarios in which a whole zone or the whole cluster is lost.
 
 use std::time::Duration;
 
-use dnc_tests::cluster::Victim;
+use dnc_tests::cluster::ProcessRef;
 use dnc_tests::process::Role;
 
-use super::{PLAIN, Scenario, WHOLE, ms};
-use crate::plan::{Act, Group, Who};
+use super::{DEFAULTS, Scenario, WAIT_HEALTHY, random_ms};
+use crate::plan::{Action, Target, TargetSet};
 
-/// All scenarios of this kind.
+/// The disaster recovery scenarios.
 pub const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "lose-everything",
-        proves: "all data directories are deleted: the new cluster clears nobody, and after a restore and a resend of the printed \
+        proves: "all data directories are deleted: the new cluster never returns CLEAR, and after a restore and a resend of the printed \
             window, which is under a minute, nothing is lost",
         may_fail: true,
-        once: true,
+        single_round: true,
         needs_audit: true,
         loses_cluster: true,
-        round: |dice| {
-            let (everybody, router) = (Group::everybody(), Group::one(Who::Router(0)));
+        round: |rng| {
+            let (cluster, router) = (TargetSet::whole_cluster(), TargetSet::one(Target::Router(0)));
             vec![
-                Act::BackedUp,
-                Act::Kill(router.clone()),
-                Act::Hold(ms(dice, 15_000, 25_000)),
-                Act::Start(router),
-                Act::Hold(ms(dice, 1_000, 6_000)),
-                Act::Kill(everybody.clone()),
-                Act::Wipe(Group::All(Role::Meta)),
-                Act::Wipe(Group::All(Role::Node)),
-                Act::Start(everybody),
-                Act::ListJob,
-                Act::Hold(Duration::from_secs(3)),
-                Act::Restore,
-                WHOLE,
+                Action::WaitBackedUp,
+                Action::Kill(router.clone()),
+                Action::Sleep(random_ms(rng, 15_000, 25_000)),
+                Action::Start(router),
+                Action::Sleep(random_ms(rng, 1_000, 6_000)),
+                Action::Kill(cluster.clone()),
+                Action::Wipe(TargetSet::All(Role::Meta)),
+                Action::Wipe(TargetSet::All(Role::Node)),
+                Action::Start(cluster),
+                Action::RunListJob,
+                Action::Sleep(Duration::from_secs(3)),
+                Action::Restore,
+                WAIT_HEALTHY,
             ]
         },
-        ..PLAIN
+        ..DEFAULTS
     },
     Scenario {
         name: "lose-zones",
         proves: "a zone is lost until its replicas are rebuilt in another, and returns; then that other zone is lost: no check fails",
-        once: true,
+        single_round: true,
         meta_settings: &[("DNC_REPLACE_AFTER_S", "10")],
-        round: |dice| {
+        round: |rng| {
             // The fourth node joins zone 0.
             let (first, second) = (zone(2, &[2]), zone(0, &[0, 3]));
             vec![
-                Act::JoinZone(0),
-                Act::Kill(first.clone()),
-                Act::Rebuilt,
-                Act::Start(first),
-                Act::Spread,
-                Act::Kill(second.clone()),
-                Act::Hold(ms(dice, 4_000, 8_000)),
-                Act::Start(second),
-                WHOLE,
+                Action::AddNodeInZone(0),
+                Action::Kill(first.clone()),
+                Action::WaitZoneRebuilt,
+                Action::Start(first),
+                Action::WaitZoneTolerant,
+                Action::Kill(second.clone()),
+                Action::Sleep(random_ms(rng, 4_000, 8_000)),
+                Action::Start(second),
+                WAIT_HEALTHY,
             ]
         },
-        ..PLAIN
+        ..DEFAULTS
     },
 ];
 
-fn zone(voter: usize, nodes: &[usize]) -> Group {
-    let nodes = nodes.iter().map(|index| Victim { role: Role::Node, index: *index });
-    Group::These(nodes.chain([Victim { role: Role::Meta, index: voter }]).map(Who::The).collect())
+fn zone(voter: usize, nodes: &[usize]) -> TargetSet {
+    let nodes = nodes.iter().map(|index| ProcessRef { role: Role::Node, index: *index });
+    TargetSet::Only(nodes.chain([ProcessRef { role: Role::Meta, index: voter }]).map(Target::Process).collect())
 }

@@ -1,140 +1,171 @@
-//! What a process stands on fails: its power, its disk, its clock.
+//! Scenarios with power, disk and clock faults.
 
-use dnc_tests::cluster::Victim;
+use dnc_tests::cluster::ProcessRef;
 use dnc_tests::process::Role;
 use rand::Rng;
 
-use super::{PLAIN, Scenario, TWO, WHOLE, ms};
-use crate::disk::damage::Which;
-use crate::plan::{Act, Group, Who};
-use crate::world::Harm;
+use super::{DEFAULTS, Scenario, WAIT_HEALTHY, WAIT_TWO_REPLICAS, random_ms};
+use crate::disk::corrupt::FileKind;
+use crate::plan::{Action, Target, TargetSet};
+use crate::world::LinkFault;
 
-/// The node whose disk is small where a scenario fills it.
-const SMALL: Victim = Victim { role: Role::Node, index: 1 };
+const SMALL_DISK_NODE: ProcessRef = ProcessRef { role: Role::Node, index: 1 };
 
-/// All scenarios of this kind.
+/// The power, disk and clock scenarios.
 pub const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "power-cut",
-        proves: "everything stops at once and what was not synced is gone: all that was acknowledged is there",
+        proves: "all processes lose power and their unsynced data: no acknowledged write is lost",
         may_fail: true,
         smoke: true,
-        round: |dice| {
-            let everybody = Group::everybody();
-            let dark = Act::Hold(ms(dice, 200, 2_000));
-            vec![Act::PowerCut(everybody.clone()), dark, Act::Start(everybody), WHOLE]
+        round: |rng| {
+            let cluster = TargetSet::whole_cluster();
+            let outage = Action::Sleep(random_ms(rng, 200, 2_000));
+            vec![Action::PowerCut(cluster.clone()), outage, Action::Start(cluster), WAIT_HEALTHY]
         },
-        ..PLAIN
+        ..DEFAULTS
     },
     Scenario {
         name: "lost-volume",
-        proves: "a node loses its data folder and comes back as another node: what the others hold is enough",
-        once: true,
-        round: |dice| {
-            let node = Group::one(Who::Leader);
-            let down = Act::Hold(ms(dice, 500, 3_000));
-            vec![Act::Kill(node.clone()), Act::Wipe(node.clone()), down, Act::Start(node), TWO]
+        proves: "a node loses its data directory and rejoins with a new ID: the other replicas suffice",
+        single_round: true,
+        round: |rng| {
+            let node = TargetSet::one(Target::Leader);
+            let downtime = Action::Sleep(random_ms(rng, 500, 3_000));
+            vec![
+                Action::Kill(node.clone()),
+                Action::Wipe(node.clone()),
+                downtime,
+                Action::Start(node),
+                WAIT_TWO_REPLICAS,
+            ]
         },
-        ..PLAIN
+        ..DEFAULTS
     },
     Scenario {
         name: "lost-volume-while-another-is-behind",
-        proves: "a node loses its data while another one is behind: it does not vote as who it was, and nothing is lost",
+        proves: "a node loses its data while another lags: it does not vote under its old ID, and nothing is lost",
         may_fail: true,
-        once: true,
-        round: |dice| {
-            let (ahead, lost) = (Group::one(Who::Leader), Group::one(Who::Other));
-            let both = Group::These(vec![Who::Leader, Who::Other]);
+        single_round: true,
+        round: |rng| {
+            let (ahead, lost) = (TargetSet::one(Target::Leader), TargetSet::one(Target::ThirdNode));
+            let both = TargetSet::Only(vec![Target::Leader, Target::ThirdNode]);
             vec![
-                Act::Harm { from: Group::one(Who::Follower), to: both.clone(), harm: Harm::Cut, both_ways: true },
-                Act::Hold(ms(dice, 3_000, 5_000)),
-                Act::Kill(both),
-                Act::Wipe(lost.clone()),
-                Act::Mend,
-                Act::Start(lost),
-                Act::Hold(ms(dice, 6_000, 8_000)),
-                Act::Start(ahead),
-                TWO,
+                Action::DropPackets {
+                    from: TargetSet::one(Target::Follower),
+                    to: both.clone(),
+                    fault: LinkFault::Cut,
+                    both_ways: true,
+                },
+                Action::Sleep(random_ms(rng, 3_000, 5_000)),
+                Action::Kill(both),
+                Action::Wipe(lost.clone()),
+                Action::HealNetwork,
+                Action::Start(lost),
+                Action::Sleep(random_ms(rng, 6_000, 8_000)),
+                Action::Start(ahead),
+                WAIT_TWO_REPLICAS,
             ]
         },
-        ..PLAIN
+        ..DEFAULTS
     },
     Scenario {
         name: "full-disk",
-        proves: "the disk of a node is full: it leads nothing soon and acknowledges nothing, no check fails, and with room it goes on",
-        small_disk: Some(SMALL),
-        round: |dice| {
-            let others = Act::LedByOthers(Group::one(Who::The(SMALL)));
-            vec![Act::Fill, others, Act::Hold(ms(dice, 3_000, 10_000)), Act::Drain, WHOLE]
+        proves: "a node's disk fills up: it steps down and acknowledges nothing until space is freed, and no check fails",
+        small_disk: Some(SMALL_DISK_NODE),
+        round: |rng| {
+            let step_down = Action::WaitSteppedDown(TargetSet::one(Target::Process(SMALL_DISK_NODE)));
+            vec![
+                Action::FillDisk,
+                step_down,
+                Action::Sleep(random_ms(rng, 3_000, 10_000)),
+                Action::FreeDisk,
+                WAIT_HEALTHY,
+            ]
         },
-        ..PLAIN
+        ..DEFAULTS
     },
     Scenario {
         name: "torn-log",
-        proves: "the power of a leader is cut within a write: it comes back with all that it had synced",
-        round: |dice| {
-            let leader = Group::one(Who::Leader);
-            let (cut, start) = (Act::PowerCut(leader.clone()), Act::Start(leader.clone()));
-            vec![cut, Act::Tear(leader, dice.random_range(1..=300)), Act::Hold(ms(dice, 0, 2_000)), start, WHOLE]
+        proves: "a leader loses power during a write: it restarts with all synced data",
+        round: |rng| {
+            let leader = TargetSet::one(Target::Leader);
+            let (cut, start) = (Action::PowerCut(leader.clone()), Action::Start(leader.clone()));
+            vec![
+                cut,
+                Action::TearLog(leader, rng.random_range(1..=300)),
+                Action::Sleep(random_ms(rng, 0, 2_000)),
+                start,
+                WAIT_HEALTHY,
+            ]
         },
-        ..PLAIN
+        ..DEFAULTS
     },
     Scenario {
         name: "flipped-log",
-        proves: "a bit of each log of a node is flipped: it is found, and the node is whole again by itself, as another one",
-        once: true,
-        round: |dice| {
-            let leader = Group::one(Who::Leader);
-            let flip = Act::Flip(leader.clone(), Which::Log, dice.random_range(100..900));
-            let start = Act::Start(leader.clone());
-            vec![Act::Kill(leader.clone()), flip, start, Act::Replaced(leader), WHOLE]
+        proves: "a bit flips in each write-ahead log of a node: it detects this and is rebuilt under a new ID",
+        single_round: true,
+        round: |rng| {
+            let leader = TargetSet::one(Target::Leader);
+            let flip = Action::FlipBits(leader.clone(), FileKind::Log, rng.random_range(100..900));
+            let start = Action::Start(leader.clone());
+            vec![Action::Kill(leader.clone()), flip, start, Action::WaitRepaired(leader), WAIT_HEALTHY]
         },
-        ..PLAIN
+        ..DEFAULTS
     },
     Scenario {
         name: "flipped-table",
-        proves: "a bit of each table of a node is flipped: it is found, and the node is whole again by itself, as another one",
-        once: true,
-        round: |dice| {
-            let leader = Group::one(Who::Leader);
-            let (kill, start) = (Act::Kill(leader.clone()), Act::Start(leader.clone()));
-            let flip = Act::Flip(leader.clone(), Which::Table, dice.random_range(100..900));
-            // Tables are made of the log when a node starts.
-            vec![kill.clone(), start.clone(), WHOLE, kill, flip, start, Act::Replaced(leader), WHOLE]
+        proves: "a bit flips in each SST file of a node: it detects this and is rebuilt under a new ID",
+        single_round: true,
+        round: |rng| {
+            let leader = TargetSet::one(Target::Leader);
+            let (kill, start) = (Action::Kill(leader.clone()), Action::Start(leader.clone()));
+            let flip = Action::FlipBits(leader.clone(), FileKind::Table, rng.random_range(100..900));
+            // The first restart flushes the write-ahead log, so that there are SST files to corrupt.
+            vec![
+                kill.clone(),
+                start.clone(),
+                WAIT_HEALTHY,
+                kill,
+                flip,
+                start,
+                Action::WaitRepaired(leader),
+                WAIT_HEALTHY,
+            ]
         },
-        ..PLAIN
+        ..DEFAULTS
     },
     Scenario {
         name: "stalled-fsync",
-        proves: "the disk of a leader does not come back from a sync: others lead its shards soon, no check fails",
-        round: |dice| {
-            let leader = Group::one(Who::Leader);
-            let stalled = Act::Hold(ms(dice, 1_000, 8_000));
-            let others = Act::LedByOthers(leader.clone());
-            vec![Act::Stall(leader.clone()), others, stalled, Act::Soothe(leader), WHOLE]
+        proves: "fsync hangs on a leader: other nodes soon take over its shards, and no check fails",
+        round: |rng| {
+            let leader = TargetSet::one(Target::Leader);
+            let wait = Action::Sleep(random_ms(rng, 1_000, 8_000));
+            let step_down = Action::WaitSteppedDown(leader.clone());
+            vec![Action::StallSync(leader.clone()), step_down, wait, Action::HealDiskAndClock(leader), WAIT_HEALTHY]
         },
-        ..PLAIN
+        ..DEFAULTS
     },
     Scenario {
         name: "failing-fsync",
-        proves: "the disk of a leader fails each sync: it acknowledges nothing, and comes back once it is started anew",
-        round: |dice| {
-            let leader = Group::one(Who::Leader);
-            let fails = Act::Hold(ms(dice, 2_000, 8_000));
-            let (fail, soothe) = (Act::FailSync(leader.clone()), Act::Soothe(leader.clone()));
-            vec![fail, fails, soothe, Act::PowerCut(leader.clone()), Act::Start(leader), WHOLE]
+        proves: "every fsync fails on a leader: it acknowledges nothing, and recovers after a restart",
+        round: |rng| {
+            let leader = TargetSet::one(Target::Leader);
+            let wait = Action::Sleep(random_ms(rng, 2_000, 8_000));
+            let (fail, heal) = (Action::FailSync(leader.clone()), Action::HealDiskAndClock(leader.clone()));
+            vec![fail, wait, heal, Action::PowerCut(leader.clone()), Action::Start(leader), WAIT_HEALTHY]
         },
-        ..PLAIN
+        ..DEFAULTS
     },
     Scenario {
         name: "clock",
-        proves: "the clock of a leader is an hour ahead or behind: no answer changes",
-        round: |dice| {
-            let leader = Group::one(Who::Leader);
-            let ahead_s = if dice.random() { 3_600 } else { -3_600 };
-            let wrong = Act::Hold(ms(dice, 5_000, 15_000));
-            vec![Act::Clock(leader.clone(), ahead_s), wrong, Act::Soothe(leader), WHOLE]
+        proves: "a leader's clock is an hour ahead or behind: no verdict changes",
+        round: |rng| {
+            let leader = TargetSet::one(Target::Leader);
+            let ahead_s = if rng.random() { 3_600 } else { -3_600 };
+            let wait = Action::Sleep(random_ms(rng, 5_000, 15_000));
+            vec![Action::SkewClock(leader.clone(), ahead_s), wait, Action::HealDiskAndClock(leader), WAIT_HEALTHY]
         },
-        ..PLAIN
+        ..DEFAULTS
     },
 ];

@@ -1,92 +1,102 @@
-//! Processes are killed, paused or restarted; their disks keep what they hold.
+//! Scenarios in which processes are killed, paused or restarted without losing data.
 
 use std::time::Duration;
 
-use dnc_tests::cluster::{Size, Victim};
+use dnc_tests::cluster::{ClusterSize, ProcessRef};
 use dnc_tests::process::Role;
 use rand::Rng;
 use rand::seq::IndexedRandom;
 
-use super::{NO_LEASES, PLAIN, Scenario, WHOLE, killed, ms};
-use crate::plan::{Act, Group, Who};
+use super::{DEFAULTS, NO_LEASES, Scenario, WAIT_HEALTHY, kill_and_restart, random_ms};
+use crate::plan::{Action, Target, TargetSet};
 
-/// All scenarios of this kind.
+/// The process failure scenarios.
 pub const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "kill-leader",
         proves: "the node that leads most shards is killed: no check fails, nothing acknowledged is lost",
         smoke: true,
-        round: |dice| killed(Who::Leader, dice),
-        ..PLAIN
+        round: |rng| kill_and_restart(Target::Leader, rng),
+        ..DEFAULTS
     },
     Scenario {
         name: "kill-follower-without-leases",
-        proves: "the same as kill-follower with routers that trust no clock: each check asks a majority",
+        proves: "like kill-follower, but without lease reads: every check queries a quorum",
         router_settings: NO_LEASES,
-        round: |dice| killed(Who::Follower, dice),
-        ..PLAIN
+        round: |rng| kill_and_restart(Target::Follower, rng),
+        ..DEFAULTS
     },
     Scenario {
         name: "kill-follower",
         proves: "the node that leads fewest shards is killed: no check fails, nothing acknowledged is lost",
-        round: |dice| killed(Who::Follower, dice),
-        ..PLAIN
+        round: |rng| kill_and_restart(Target::Follower, rng),
+        ..DEFAULTS
     },
     Scenario {
         name: "pause-60s",
-        proves: "a leader stands still for a minute and wakes up in another term: no check fails, it answers nothing stale",
+        proves: "a leader is paused for a minute and resumes in a later term: no check fails or returns stale data",
         round: |_| {
-            let leader = Group::one(Who::Leader);
-            vec![Act::Pause(leader.clone()), Act::Hold(Duration::from_secs(60)), Act::Resume(leader), WHOLE]
+            let leader = TargetSet::one(Target::Leader);
+            vec![
+                Action::Pause(leader.clone()),
+                Action::Sleep(Duration::from_secs(60)),
+                Action::Resume(leader),
+                WAIT_HEALTHY,
+            ]
         },
-        ..PLAIN
+        ..DEFAULTS
     },
     Scenario {
         name: "kill-router",
-        proves: "a router is killed: callers go to the other one, no check fails",
-        round: |dice| killed(Who::Router(dice.random_range(0..2)), dice),
-        ..PLAIN
+        proves: "a router is killed: clients fail over to the other one, and no check fails",
+        round: |rng| kill_and_restart(Target::Router(rng.random_range(0..2)), rng),
+        ..DEFAULTS
     },
     Scenario {
         name: "kill-meta-voter",
-        proves: "a meta voter that follows is killed: nobody notices",
-        round: |dice| killed(Who::MetaFollower, dice),
-        ..PLAIN
+        proves: "a meta follower is killed: clients are not affected",
+        round: |rng| kill_and_restart(Target::MetaFollower, rng),
+        ..DEFAULTS
     },
     Scenario {
         name: "kill-meta-leader",
-        proves: "the meta leader is killed: nobody notices",
-        round: |dice| killed(Who::MetaLeader, dice),
-        ..PLAIN
+        proves: "the meta leader is killed: clients are not affected",
+        round: |rng| kill_and_restart(Target::MetaLeader, rng),
+        ..DEFAULTS
     },
     Scenario {
         name: "kill-meta-group",
-        proves: "all meta voters are killed: checks and opt-outs go on",
-        round: |dice| {
-            let voters = Group::All(Role::Meta);
-            let down = Act::Hold(ms(dice, 5_000, 15_000));
-            vec![Act::Kill(voters.clone()), down, Act::Start(voters), WHOLE]
+        proves: "all meta voters are killed: checks and opt-outs continue",
+        round: |rng| {
+            let voters = TargetSet::All(Role::Meta);
+            let downtime = Action::Sleep(random_ms(rng, 5_000, 15_000));
+            vec![Action::Kill(voters.clone()), downtime, Action::Start(voters), WAIT_HEALTHY]
         },
-        ..PLAIN
+        ..DEFAULTS
     },
     Scenario {
         name: "rolling-restart",
         proves: "every process is restarted in turn under load: no check fails",
-        round: |_| vec![Act::Roll(Group::everybody()), WHOLE],
-        ..PLAIN
+        round: |_| vec![Action::RollingRestart(TargetSet::whole_cluster()), WAIT_HEALTHY],
+        ..DEFAULTS
     },
     Scenario {
         name: "any-process",
-        proves: "any process is killed or paused, for a moment or for long: no check fails, nothing acknowledged is lost",
-        round: |dice| {
-            let victims = Size::default().victims();
-            let victim: Victim = *victims.choose(dice).expect("a cluster has processes");
-            if dice.random() {
-                return killed(Who::The(victim), dice);
+        proves: "a random process is killed or paused for a random time: no check fails, and no write is lost",
+        round: |rng| {
+            let victims = ClusterSize::default().process_refs();
+            let victim: ProcessRef = *victims.choose(rng).expect("a cluster has processes");
+            if rng.random() {
+                return kill_and_restart(Target::Process(victim), rng);
             }
-            let one = Group::one(Who::The(victim));
-            vec![Act::Pause(one.clone()), Act::Hold(ms(dice, 200, 15_000)), Act::Resume(one), WHOLE]
+            let paused = TargetSet::one(Target::Process(victim));
+            vec![
+                Action::Pause(paused.clone()),
+                Action::Sleep(random_ms(rng, 200, 15_000)),
+                Action::Resume(paused),
+                WAIT_HEALTHY,
+            ]
         },
-        ..PLAIN
+        ..DEFAULTS
     },
 ];

@@ -1,4 +1,4 @@
-//! Lists, rules and exemptions change, and requests are repeated, while something fails.
+//! Scenarios that change lists, rules and exemptions, or retry requests, during a fault.
 
 use std::time::Duration;
 
@@ -6,115 +6,167 @@ use dnc_tests::process::Role;
 use rand::Rng;
 use rand::rngs::StdRng;
 
-use super::{NO_LEASES, PLAIN, Scenario, WHOLE, killed, ms};
-use crate::plan::{Act, Group, Who};
-use crate::world::Harm;
+use super::{DEFAULTS, NO_LEASES, Scenario, WAIT_HEALTHY, kill_and_restart, random_ms};
+use crate::plan::{Action, Target, TargetSet};
+use crate::world::LinkFault;
 
-/// All scenarios of this kind.
+/// The list, rule, exemption and retry scenarios.
 pub const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "activate-while-leader-killed",
-        proves: "a leader is killed while a list is replaced: every bulk is judged by one version, and the new one becomes active",
-        round: activated_while_leader_killed,
-        ..PLAIN
+        proves: "a leader is killed during an import: each bulk check sees one version, and the new one activates",
+        round: kill_leader_during_import,
+        ..DEFAULTS
     },
     Scenario {
         name: "activate-while-leader-killed-without-leases",
-        proves: "the same with routers that trust no clock: replicas that do not have the version yet are asked too",
+        proves: "the same without lease reads: replicas that do not have the version yet are also queried",
         router_settings: NO_LEASES,
-        round: activated_while_leader_killed,
-        ..PLAIN
+        round: kill_leader_during_import,
+        ..DEFAULTS
     },
     Scenario {
         name: "back-with-old-list-without-leases",
-        proves: "a node is away while a list is replaced, and comes back to routers, but not to other nodes: it answers for no list that it lacks",
+        proves: "a node misses an import and restarts, reachable only by routers: it serves no version that it lacks",
         router_settings: NO_LEASES,
-        round: |dice| {
-            let follower = Group::one(Who::Follower);
-            let nodes = Group::AllBut(vec![Who::Follower, Who::Router(0), Who::Router(1)]);
-            let cut = Act::Harm { from: follower.clone(), to: nodes, harm: Harm::Cut, both_ways: true };
-            let (kill, start) = (Act::Kill(follower.clone()), Act::Start(follower));
-            vec![kill, Act::Load, Act::Loaded, cut, start, Act::Hold(ms(dice, 4_000, 8_000)), Act::Mend, WHOLE]
+        round: |rng| {
+            let follower = TargetSet::one(Target::Follower);
+            let nodes = TargetSet::AllBut(vec![Target::Follower, Target::Router(0), Target::Router(1)]);
+            let cut = Action::DropPackets { from: follower.clone(), to: nodes, fault: LinkFault::Cut, both_ways: true };
+            let (kill, start) = (Action::Kill(follower.clone()), Action::Start(follower));
+            vec![
+                kill,
+                Action::StartImport,
+                Action::WaitImported,
+                cut,
+                start,
+                Action::Sleep(random_ms(rng, 4_000, 8_000)),
+                Action::HealNetwork,
+                WAIT_HEALTHY,
+            ]
         },
-        ..PLAIN
+        ..DEFAULTS
     },
     Scenario {
         name: "import-killed",
-        proves: "the router that loads a list is killed in the middle: nothing has changed, or all of it",
-        round: |dice| {
-            let router = Group::one(Who::Router(0));
-            let (kill, start) = (Act::Kill(router.clone()), Act::Start(router));
-            vec![Act::Load, Act::Hold(ms(dice, 0, 500)), kill, Act::Hold(ms(dice, 0, 3_000)), start, Act::Loaded, WHOLE]
+        proves: "a router is killed during its import: the import applies completely or not at all",
+        round: |rng| {
+            let router = TargetSet::one(Target::Router(0));
+            let (kill, start) = (Action::Kill(router.clone()), Action::Start(router));
+            vec![
+                Action::StartImport,
+                Action::Sleep(random_ms(rng, 0, 500)),
+                kill,
+                Action::Sleep(random_ms(rng, 0, 3_000)),
+                start,
+                Action::WaitImported,
+                WAIT_HEALTHY,
+            ]
         },
-        ..PLAIN
+        ..DEFAULTS
     },
     Scenario {
         name: "rule-while-router-cut-off",
-        proves: "a router is cut off from the meta group while a rule is added: it clears nothing that the rule lists",
+        proves: "a router is cut off from the meta group while a rule is added: no matching number is CLEAR",
         smoke: true,
-        round: |dice| {
-            let (router, voters) = (Group::one(Who::Router(0)), Group::All(Role::Meta));
-            let cut = Act::Harm { from: router, to: voters, harm: Harm::Cut, both_ways: true };
-            let (before, after) = (Act::Hold(ms(dice, 500, 4_000)), Act::Hold(ms(dice, 3_000, 8_000)));
-            vec![cut, before, Act::AddRule { router: 1 }, Act::RuleAdded, after, Act::Mend, WHOLE]
+        round: |rng| {
+            let (router, voters) = (TargetSet::one(Target::Router(0)), TargetSet::All(Role::Meta));
+            let cut = Action::DropPackets { from: router, to: voters, fault: LinkFault::Cut, both_ways: true };
+            let (before, after) =
+                (Action::Sleep(random_ms(rng, 500, 4_000)), Action::Sleep(random_ms(rng, 3_000, 8_000)));
+            vec![
+                cut,
+                before,
+                Action::AddRule { router: 1 },
+                Action::WaitRuleAdded,
+                after,
+                Action::HealNetwork,
+                WAIT_HEALTHY,
+            ]
         },
-        ..PLAIN
+        ..DEFAULTS
     },
     Scenario {
         name: "rule-while-shards-cut-off",
-        proves: "a rule is added while the meta group and a router are cut off from all shards: nobody is told that it holds before it does",
+        proves: "the meta group and a router are cut off from all shards: a new rule is not acknowledged before it applies",
         may_fail: true,
-        round: |dice| {
-            let deciding = [Group::All(Role::Meta), Group::one(Who::Router(1))];
-            let mut acts: Vec<Act> = deciding
+        round: |rng| {
+            let meta_side = [TargetSet::All(Role::Meta), TargetSet::one(Target::Router(1))];
+            let mut actions: Vec<Action> = meta_side
                 .into_iter()
-                .flat_map(|from| [Group::All(Role::Node), Group::one(Who::Router(0))].map(|to| (from.clone(), to)))
-                .map(|(from, to)| Act::Harm { from, to, harm: Harm::Cut, both_ways: true })
+                .flat_map(|from| {
+                    [TargetSet::All(Role::Node), TargetSet::one(Target::Router(0))].map(|to| (from.clone(), to))
+                })
+                .map(|(from, to)| Action::DropPackets { from, to, fault: LinkFault::Cut, both_ways: true })
                 .collect();
-            let after = Act::Hold(ms(dice, 3_000, 6_000));
-            acts.extend([Act::AddRule { router: 1 }, after, Act::Mend, Act::RuleAdded, WHOLE]);
-            acts
+            let after = Action::Sleep(random_ms(rng, 3_000, 6_000));
+            actions.extend([
+                Action::AddRule { router: 1 },
+                after,
+                Action::HealNetwork,
+                Action::WaitRuleAdded,
+                WAIT_HEALTHY,
+            ]);
+            actions
         },
-        ..PLAIN
+        ..DEFAULTS
     },
     Scenario {
         name: "exempt-while-node-killed",
-        proves: "nodes are killed while exemptions come and go: none that is revoked lifts a listing",
-        round: |dice| {
-            let who = if dice.random() { Who::Leader } else { Who::Follower };
-            let mut acts = vec![Act::Exempt, Act::Hold(ms(dice, 1_500, 2_500))];
-            acts.extend(killed(who, dice));
-            acts
+        proves: "nodes are killed while exemptions change: a revoked exemption never overrides a listing",
+        round: |rng| {
+            let target = if rng.random() { Target::Leader } else { Target::Follower };
+            let mut actions = vec![Action::StartExemptions, Action::Sleep(random_ms(rng, 1_500, 2_500))];
+            actions.extend(kill_and_restart(target, rng));
+            actions
         },
-        ..PLAIN
+        ..DEFAULTS
     },
     Scenario {
         name: "exempt-while-node-killed-without-leases",
-        proves: "the same with routers that trust no clock: of a majority, one that lags shows what another knows to be revoked",
+        proves: "the same without lease reads: a lagging replica in the quorum still has a revoked exemption",
         router_settings: NO_LEASES,
-        round: |dice| {
-            let mut acts = vec![Act::Exempt, Act::Hold(ms(dice, 1_500, 2_500))];
-            acts.extend(killed(Who::Follower, dice));
-            acts
+        round: |rng| {
+            let mut actions = vec![Action::StartExemptions, Action::Sleep(random_ms(rng, 1_500, 2_500))];
+            actions.extend(kill_and_restart(Target::Follower, rng));
+            actions
         },
-        ..PLAIN
+        ..DEFAULTS
     },
     Scenario {
         name: "late-repeats",
-        proves: "releases are repeated after all nodes were killed: what was suppressed again meanwhile stays",
+        proves: "removals are retried after all nodes were killed: opt-outs that were re-added since then remain",
         may_fail: true,
-        round: |dice| {
-            let nodes = Group::All(Role::Node);
-            let (kill, down, start) = (Act::Kill(nodes.clone()), Act::Hold(ms(dice, 0, 1_000)), Act::Start(nodes));
-            let settle = Act::Hold(Duration::from_secs(1));
-            vec![Act::SuppressAgain, kill, down, start, WHOLE, Act::RepeatReleases, settle, WHOLE]
+        round: |rng| {
+            let nodes = TargetSet::All(Role::Node);
+            let (kill, downtime, start) =
+                (Action::Kill(nodes.clone()), Action::Sleep(random_ms(rng, 0, 1_000)), Action::Start(nodes));
+            let settle = Action::Sleep(Duration::from_secs(1));
+            vec![
+                Action::SuppressAgain,
+                kill,
+                downtime,
+                start,
+                WAIT_HEALTHY,
+                Action::RetryRemovals,
+                settle,
+                WAIT_HEALTHY,
+            ]
         },
-        ..PLAIN
+        ..DEFAULTS
     },
 ];
 
-fn activated_while_leader_killed(dice: &mut StdRng) -> Vec<Act> {
-    let leader = Group::one(Who::Leader);
-    let (kill, start) = (Act::Kill(leader.clone()), Act::Start(leader));
-    vec![Act::Load, Act::Hold(ms(dice, 0, 500)), kill, Act::Hold(ms(dice, 0, 5_000)), start, Act::Loaded, WHOLE]
+fn kill_leader_during_import(rng: &mut StdRng) -> Vec<Action> {
+    let leader = TargetSet::one(Target::Leader);
+    let (kill, start) = (Action::Kill(leader.clone()), Action::Start(leader));
+    vec![
+        Action::StartImport,
+        Action::Sleep(random_ms(rng, 0, 500)),
+        kill,
+        Action::Sleep(random_ms(rng, 0, 5_000)),
+        start,
+        Action::WaitImported,
+        WAIT_HEALTHY,
+    ]
 }

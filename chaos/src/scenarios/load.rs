@@ -1,54 +1,66 @@
-//! More comes in than usual.
+//! Scenarios with unusually heavy load.
 
 use std::time::Duration;
 
 use dnc_core::tenant::DEFAULT_TENANT;
 
-use super::{PLAIN, Scenario, WHOLE, ms};
-use crate::plan::{Act, Callers, Group};
+use super::{DEFAULTS, Scenario, WAIT_HEALTHY, random_ms};
+use crate::plan::{Action, FloodConfig, TargetSet};
 
-/// All scenarios of this kind.
+/// The overload and write burst scenarios.
 pub const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "overload",
-        proves: "five times as many call as routers take in: who is too many is refused early, and nine tenths of what is answered otherwise are answered at least",
+        proves: "routers get 5x their capacity: excess requests are throttled early, and goodput stays at 90% or more",
         may_fail: true,
         router_settings: &[("DNC_MAX_IN_FLIGHT", "32")],
         round: |_| {
-            let flood = |times| {
-                let callers = Callers { times, tenant: DEFAULT_TENANT, patient: true };
-                [Act::Flood(callers), Act::Hold(Duration::from_secs(2)), Act::Ebb]
+            let flood = |load_factor| {
+                let config = FloodConfig { load_factor, tenant: DEFAULT_TENANT, backs_off: true };
+                [Action::StartFlood(config), Action::Sleep(Duration::from_secs(2)), Action::StopFlood]
             };
-            [1, 5].repeat(11).into_iter().flat_map(flood).chain([WHOLE]).collect()
+            [1, 5].repeat(11).into_iter().flat_map(flood).chain([WAIT_HEALTHY]).collect()
         },
-        ..PLAIN
+        ..DEFAULTS
     },
     Scenario {
         name: "noisy-tenant",
-        proves: "one tenant calls five times as much as routers take in: it is refused, and no check of another tenant fails",
+        proves: "one tenant sends 5x the routers' capacity: it is throttled, and no other tenant's check fails",
         router_settings: &[("DNC_MAX_IN_FLIGHT", "32")],
-        round: |dice| {
-            let noise = Act::Hold(ms(dice, 5_000, 10_000));
-            vec![Act::Flood(Callers { times: 5, tenant: "noisy", patient: false }), noise, Act::Ebb, WHOLE]
+        round: |rng| {
+            let wait = Action::Sleep(random_ms(rng, 5_000, 10_000));
+            vec![
+                Action::StartFlood(FloodConfig { load_factor: 5, tenant: "noisy", backs_off: false }),
+                wait,
+                Action::StopFlood,
+                WAIT_HEALTHY,
+            ]
         },
-        ..PLAIN
+        ..DEFAULTS
     },
     Scenario {
         name: "power-cut-in-burst",
-        proves: "everything stops at once while many numbers are suppressed: all that was acknowledged lists from the first answer on",
+        proves: "the power fails during a burst of opt-outs: all acknowledged ones apply from the first response on",
         may_fail: true,
-        round: |dice| {
-            let everybody = Group::everybody();
-            let (before, dark) = (Act::Hold(ms(dice, 300, 900)), Act::Hold(ms(dice, 200, 1_000)));
-            vec![Act::Burst, before, Act::PowerCut(everybody.clone()), dark, Act::Start(everybody), WHOLE]
+        round: |rng| {
+            let cluster = TargetSet::whole_cluster();
+            let (before, outage) = (Action::Sleep(random_ms(rng, 300, 900)), Action::Sleep(random_ms(rng, 200, 1_000)));
+            vec![
+                Action::StartWriteBurst,
+                before,
+                Action::PowerCut(cluster.clone()),
+                outage,
+                Action::Start(cluster),
+                WAIT_HEALTHY,
+            ]
         },
-        ..PLAIN
+        ..DEFAULTS
     },
     Scenario {
         name: "crowd",
-        proves: "tens of thousands of numbers of one shard are suppressed: its filter grows, and misses none of them",
-        once: true,
-        round: |_| vec![Act::Crowd, WHOLE],
-        ..PLAIN
+        proves: "one shard gets tens of thousands of opt-outs: its Bloom filter grows and misses none of them",
+        single_round: true,
+        round: |_| vec![Action::GrowFilter, WAIT_HEALTHY],
+        ..DEFAULTS
     },
 ];

@@ -1,8 +1,8 @@
-//! The scenarios: what each one does in a round, and what may fail meanwhile. Nothing in here does anything.
+//! The chaos scenarios: the actions in each round, and whether checks may fail during them. Does no I/O.
 //!
-//! No scenario excuses a false clear, a loss or a removal that comes back. Checks may fail only where
-//! the design says so: while a shard has no majority, or nobody is there to ask. Here is what a
-//! scenario is; the scenarios themselves are in the files beside, by what they hurt.
+//! No scenario permits a false CLEAR, a lost write, or a removed opt-out that reappears. Checks may fail only where the
+//! design allows it: while a shard has no quorum, or no router is available. This file defines [`Scenario`], and the
+//! submodules group the scenarios by kind of fault.
 
 mod archive;
 mod disasters;
@@ -15,41 +15,42 @@ mod network;
 
 use std::time::Duration;
 
-use dnc_tests::cluster::Victim;
+use dnc_tests::cluster::ProcessRef;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-use crate::plan::{Act, Group, Who};
+use crate::plan::{Action, Target, TargetSet};
 
-/// One scenario.
+/// A named sequence of faults, with the cluster configuration that it needs.
 #[derive(Clone, Copy)]
 pub struct Scenario {
-    /// What it is called on the command line.
+    /// The name on the command line.
     pub name: &'static str,
-    /// What it shows if it ends well.
+    /// The property that a passing run demonstrates.
     pub proves: &'static str,
-    /// Whether checks may fail from the first act of a round until all is whole.
+    /// Whether checks may fail from a round's first action until the cluster has recovered.
     pub may_fail: bool,
-    /// Whether it can be done once only to a cluster.
-    pub once: bool,
-    /// Whose disk is a small one.
-    pub small_disk: Option<Victim>,
-    /// Settings of the routers, where the usual ones would hide what is looked at.
+    /// Whether the round can run only once per cluster.
+    pub single_round: bool,
+    /// The process that gets a small disk, which can be filled.
+    pub small_disk: Option<ProcessRef>,
+    /// Environment variables for the routers, where the defaults would hide the behavior under test.
     pub router_settings: &'static [(&'static str, &'static str)],
-    /// Settings of the meta voters.
+    /// Environment variables for the meta voters.
     pub meta_settings: &'static [(&'static str, &'static str)],
-    /// Whether the cluster is backed up and restored. Its catalog's keys and its unarchived audit records are lost.
+    /// Whether the cluster is backed up and restored. The API keys in its catalog and its unarchived audit records are
+    /// lost.
     pub loses_cluster: bool,
-    /// Whether it is about the audit log, and so cannot be done without one.
+    /// Whether the scenario requires the audit log.
     pub needs_audit: bool,
-    /// Whether it is one of the few that every change is tried with.
+    /// Whether the scenario is in the short set to run on every change.
     pub smoke: bool,
-    /// What is done in one round, whole again at its end.
-    pub round: fn(&mut StdRng) -> Vec<Act>,
+    /// Generates one round's actions, which end with a recovered cluster.
+    pub round: fn(&mut StdRng) -> Vec<Action>,
 }
 
-/// All files, in the order in which the scenarios are listed and run.
-const THEMES: [&[Scenario]; 8] = [
+/// The scenarios of each submodule, in listing and execution order.
+const CATEGORIES: [&[Scenario]; 8] = [
     kills::SCENARIOS,
     network::SCENARIOS,
     disk::SCENARIOS,
@@ -60,15 +61,14 @@ const THEMES: [&[Scenario]; 8] = [
     disasters::SCENARIOS,
 ];
 
-/// Routers ask majorities.
+/// Disables lease reads, so that routers always read from a quorum.
 const NO_LEASES: &[(&str, &str)] = &[("DNC_LEASE_READS", "false")];
 
-/// What a scenario is like unless it says otherwise.
-const PLAIN: Scenario = Scenario {
+const DEFAULTS: Scenario = Scenario {
     name: "",
     proves: "",
     may_fail: false,
-    once: false,
+    single_round: false,
     small_disk: None,
     router_settings: &[],
     meta_settings: &[],
@@ -78,90 +78,91 @@ const PLAIN: Scenario = Scenario {
     round: |_| Vec::new(),
 };
 
-/// All of them.
+/// Returns every scenario, in execution order.
 pub fn all() -> impl Iterator<Item = &'static Scenario> {
-    THEMES.into_iter().flatten()
+    CATEGORIES.into_iter().flatten()
 }
 
-/// One by its name.
-pub fn named(name: &str) -> Option<&'static Scenario> {
+/// Looks up a scenario by its command-line name.
+pub fn by_name(name: &str) -> Option<&'static Scenario> {
     all().find(|scenario| scenario.name == name)
 }
 
 // === impl Scenario ===
 
 impl Scenario {
-    /// The acts of the first round that a seed makes.
-    pub fn acts(&self, seed: u64) -> Vec<Act> {
+    /// Returns the actions of the first round for `seed`.
+    pub fn first_round(&self, seed: u64) -> Vec<Action> {
         (self.round)(&mut StdRng::seed_from_u64(seed))
     }
 }
 
-/// All is as it was.
-const WHOLE: Act = Act::Whole { replicas: 3 };
+/// Waits for a full recovery.
+const WAIT_HEALTHY: Action = Action::WaitHealthy { replicas: 3 };
 
-/// One node's replicas are lost with its folder: nobody makes new ones of them without being told to.
-const TWO: Act = Act::Whole { replicas: 2 };
+/// Waits for recovery after a node has lost its data directory. Its replicas are not rebuilt without an operator's
+/// request.
+const WAIT_TWO_REPLICAS: Action = Action::WaitHealthy { replicas: 2 };
 
-/// Somebody is killed, and comes back after a while.
-fn killed(who: Who, dice: &mut StdRng) -> Vec<Act> {
-    let one = Group::one(who);
-    vec![Act::Kill(one.clone()), Act::Hold(ms(dice, 0, 8_000)), Act::Start(one), WHOLE]
+/// Kills a process and restarts it after a random delay.
+fn kill_and_restart(target: Target, rng: &mut StdRng) -> Vec<Action> {
+    let victim = TargetSet::one(target);
+    vec![Action::Kill(victim.clone()), Action::Sleep(random_ms(rng, 0, 8_000)), Action::Start(victim), WAIT_HEALTHY]
 }
 
-fn ms(dice: &mut StdRng, from: u64, to: u64) -> Duration {
-    Duration::from_millis(dice.random_range(from..=to))
+fn random_ms(rng: &mut StdRng, min: u64, max: u64) -> Duration {
+    Duration::from_millis(rng.random_range(min..=max))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::workloads::IN_FLIGHT;
-    use dnc_tests::cluster::Size;
+    use dnc_tests::cluster::ClusterSize;
     use std::collections::BTreeSet;
 
     #[test]
-    fn every_scenario_has_a_name_of_its_own_and_ends_whole() {
+    fn scenarios_are_unique_deterministic_and_end_healthy() {
         let names: BTreeSet<&str> = all().map(|scenario| scenario.name).collect();
         assert_eq!(names.len(), all().count());
         for scenario in all() {
-            let acts = scenario.acts(1);
-            assert!(matches!(acts.last(), Some(Act::Whole { .. })), "{}", scenario.name);
-            assert_eq!(acts, scenario.acts(1), "{}", scenario.name);
+            let actions = scenario.first_round(1);
+            assert!(matches!(actions.last(), Some(Action::WaitHealthy { .. })), "{}", scenario.name);
+            assert_eq!(actions, scenario.first_round(1), "{}", scenario.name);
         }
     }
 
     #[test]
-    fn routers_are_flooded_by_what_they_take_in() {
-        let overload = named("overload").expect("there is one");
+    fn overload_limit_matches_flood_workload() {
+        let overload = by_name("overload").expect("the scenario should exist");
         assert_eq!(overload.router_settings, [("DNC_MAX_IN_FLIGHT", IN_FLIGHT.to_string().as_str())]);
     }
 
     #[test]
-    fn whoever_is_hurt_is_healed() {
+    fn every_fault_is_undone() {
         for scenario in all() {
             for seed in 0..20 {
-                let acts = scenario.acts(seed);
-                let count = |of: fn(&Act) -> bool| acts.iter().filter(|act| of(act)).count();
+                let actions = scenario.first_round(seed);
+                let count = |predicate: fn(&Action) -> bool| actions.iter().filter(|action| predicate(action)).count();
                 let name = scenario.name;
-                let size = |group: &Group| match group {
-                    Group::These(these) => these.len(),
-                    Group::AllBut(these) => Size::default().victims().len() - these.len(),
-                    Group::All(_) => 3,
+                let size = |group: &TargetSet| match group {
+                    TargetSet::Only(listed) => listed.len(),
+                    TargetSet::AllBut(listed) => ClusterSize::default().process_refs().len() - listed.len(),
+                    TargetSet::All(_) => 3,
                 };
-                let down = acts.iter().map(|act| match act {
-                    Act::Kill(group) | Act::PowerCut(group) | Act::Ended(group) => size(group),
+                let down = actions.iter().map(|action| match action {
+                    Action::Kill(group) | Action::PowerCut(group) | Action::WaitExited(group) => size(group),
                     _ => 0,
                 });
-                let up = acts.iter().map(|act| match act {
-                    Act::Start(group) => size(group),
+                let up = actions.iter().map(|action| match action {
+                    Action::Start(group) => size(group),
                     _ => 0,
                 });
                 assert_eq!(down.sum::<usize>(), up.sum::<usize>(), "{name}");
-                let paused = count(|act| matches!(act, Act::Pause(_)));
-                assert_eq!(paused, count(|act| matches!(act, Act::Resume(_))), "{name}");
-                let harmed = count(|act| matches!(act, Act::Harm { .. } | Act::Delay(..)));
-                assert_eq!(harmed > 0, count(|act| matches!(act, Act::Mend)) > 0, "{name}");
+                let paused = count(|action| matches!(action, Action::Pause(_)));
+                assert_eq!(paused, count(|action| matches!(action, Action::Resume(_))), "{name}");
+                let network_faults = count(|action| matches!(action, Action::DropPackets { .. } | Action::Delay(..)));
+                assert_eq!(network_faults > 0, count(|action| matches!(action, Action::HealNetwork)) > 0, "{name}");
             }
         }
     }

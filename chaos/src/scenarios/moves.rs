@@ -1,65 +1,70 @@
-//! Replicas move to another node meanwhile.
+//! Scenarios with faults while replicas move to another node.
 
 use std::time::Duration;
 
-use dnc_tests::cluster::Victim;
+use dnc_tests::cluster::ProcessRef;
 use dnc_tests::process::Role;
 use rand::Rng;
 
-use super::{PLAIN, Scenario, WHOLE, ms};
-use crate::plan::{Act, Group, Who};
-use crate::world::Harm;
+use super::{DEFAULTS, Scenario, WAIT_HEALTHY, random_ms};
+use crate::plan::{Action, Target, TargetSet};
+use crate::world::LinkFault;
 
-/// The node that joins.
-const NEWCOMER: Who = Who::The(Victim { role: Role::Node, index: 3 });
+/// The node that these scenarios add.
+const NEW_NODE: Target = Target::Process(ProcessRef { role: Role::Node, index: 3 });
 
-/// All scenarios of this kind.
+/// The replica move scenarios.
 pub const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "drain-while-another-is-killed",
-        proves: "a node gives all of its replicas to a new one while another is killed: no check fails, it holds none at the end",
-        once: true,
-        round: |dice| {
-            let killed = Group::one(Who::Leader);
+        proves: "a node is drained to a new one while another is killed: no check fails, and the drain completes",
+        single_round: true,
+        round: |rng| {
+            let killed = TargetSet::one(Target::Leader);
             vec![
-                Act::Join,
-                Act::Depart { who: Who::Follower, router: 0 },
-                Act::Moved(dice.random_range(1..=3)),
-                Act::Kill(killed.clone()),
-                Act::Hold(ms(dice, 2_000, 6_000)),
-                Act::Start(killed),
-                Act::Departed,
-                WHOLE,
+                Action::AddNode,
+                Action::DrainNode { node: Target::Follower, router: 0 },
+                Action::WaitMoves(rng.random_range(1..=3)),
+                Action::Kill(killed.clone()),
+                Action::Sleep(random_ms(rng, 2_000, 6_000)),
+                Action::Start(killed),
+                Action::WaitRebalanced,
+                WAIT_HEALTHY,
             ]
         },
-        ..PLAIN
+        ..DEFAULTS
     },
     Scenario {
         name: "moved-away",
-        proves: "a router that has not heard of a move asks who has lost its replicas and one who was left behind: it clears nothing",
+        proves: "a router that missed a move queries the drained node and a lagging one: it never returns CLEAR",
         may_fail: true,
-        once: true,
-        round: |dice| {
-            // Who leaves and who is left behind on one side, with a router; the new majority and all others on the other.
-            let (router, leaves, behind) = (Who::Router(0), Who::Leader, Who::Other);
-            let but = |these: &[Who]| Group::AllBut(these.to_vec());
-            let cut = |from: Group, to: Group| Act::Harm { from, to, harm: Harm::Cut, both_ways: true };
+        single_round: true,
+        round: |rng| {
+            // Partition the drained node, a lagging node and one router from the new quorum and all other processes.
+            let (router, drained, lagging) = (Target::Router(0), Target::Leader, Target::ThirdNode);
+            let all_but = |excluded: &[Target]| TargetSet::AllBut(excluded.to_vec());
+            let cut = |from: TargetSet, to: TargetSet| Action::DropPackets {
+                from,
+                to,
+                fault: LinkFault::Cut,
+                both_ways: true,
+            };
             vec![
-                Act::Join,
-                cut(Group::one(router), but(&[router, leaves, behind])),
-                cut(Group::one(leaves), but(&[leaves, router])),
-                cut(Group::These(vec![router, leaves]), Group::one(NEWCOMER)),
-                Act::Depart { who: leaves, router: 1 },
-                cut(Group::one(behind), but(&[behind, leaves, Who::Follower, router])),
-                Act::Moved(1),
-                Act::Hold(Duration::from_secs(4)),
-                cut(Group::one(behind), Group::These(vec![Who::Follower, NEWCOMER])),
-                Act::Hold(ms(dice, 4_000, 6_000)),
-                Act::Mend,
-                Act::Departed,
-                WHOLE,
+                Action::AddNode,
+                cut(TargetSet::one(router), all_but(&[router, drained, lagging])),
+                cut(TargetSet::one(drained), all_but(&[drained, router])),
+                cut(TargetSet::Only(vec![router, drained]), TargetSet::one(NEW_NODE)),
+                Action::DrainNode { node: drained, router: 1 },
+                cut(TargetSet::one(lagging), all_but(&[lagging, drained, Target::Follower, router])),
+                Action::WaitMoves(1),
+                Action::Sleep(Duration::from_secs(4)),
+                cut(TargetSet::one(lagging), TargetSet::Only(vec![Target::Follower, NEW_NODE])),
+                Action::Sleep(random_ms(rng, 4_000, 6_000)),
+                Action::HealNetwork,
+                Action::WaitRebalanced,
+                WAIT_HEALTHY,
             ]
         },
-        ..PLAIN
+        ..DEFAULTS
     },
 ];

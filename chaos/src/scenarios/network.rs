@@ -1,125 +1,166 @@
-//! Messages are cut off, lost or late.
+//! Scenarios with network partitions, packet loss and delay.
 
 use rand::Rng;
 use rand::rngs::StdRng;
 
-use super::{PLAIN, Scenario, WHOLE, ms};
-use crate::plan::{Act, Group, Who};
-use crate::world::Harm;
+use super::{DEFAULTS, Scenario, WAIT_HEALTHY, random_ms};
+use crate::plan::{Action, Target, TargetSet};
+use crate::world::LinkFault;
 
-/// All scenarios of this kind.
+/// The network fault scenarios.
 pub const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "split",
-        proves: "a leader, the meta leader and a router are cut off from the rest: the majority goes on, the minority clears nothing",
+        proves: "a leader, the meta leader and a router are partitioned: the majority continues, the minority never returns CLEAR",
         smoke: true,
-        round: |dice| {
-            let minority = vec![Who::Leader, Who::MetaLeader, Who::Router(0)];
-            harmed(Group::These(minority.clone()), Group::AllBut(minority), Harm::Cut, true, dice)
+        round: |rng| {
+            let minority = vec![Target::Leader, Target::MetaLeader, Target::Router(0)];
+            link_fault_round(TargetSet::Only(minority.clone()), TargetSet::AllBut(minority), LinkFault::Cut, true, rng)
         },
-        ..PLAIN
+        ..DEFAULTS
     },
     Scenario {
         name: "one-way-cut",
-        proves: "a leader hears all and is heard by nobody, or the other way around: no check fails, others take over",
+        proves: "a leader can receive but not send, or vice versa: other nodes take over, and no check fails",
         smoke: true,
-        round: |dice| {
-            let (leader, rest) = (Group::one(Who::Leader), Group::AllBut(vec![Who::Leader]));
-            let (from, to) = if dice.random() { (leader, rest) } else { (rest, leader) };
-            harmed(from, to, Harm::Cut, false, dice)
+        round: |rng| {
+            let (leader, rest) = (TargetSet::one(Target::Leader), TargetSet::AllBut(vec![Target::Leader]));
+            let (from, to) = if rng.random() { (leader, rest) } else { (rest, leader) };
+            link_fault_round(from, to, LinkFault::Cut, false, rng)
         },
-        ..PLAIN
+        ..DEFAULTS
     },
     Scenario {
         name: "router-cut-off-from-leader",
-        proves: "a router cannot reach one leader, which everybody else can: its checks find the others, no check fails",
-        round: |dice| harmed(Group::one(Who::Router(0)), Group::one(Who::Leader), Harm::Cut, true, dice),
-        ..PLAIN
+        proves: "one router cannot reach a leader: it reads from the other replicas, and no check fails",
+        round: |rng| {
+            link_fault_round(
+                TargetSet::one(Target::Router(0)),
+                TargetSet::one(Target::Leader),
+                LinkFault::Cut,
+                true,
+                rng,
+            )
+        },
+        ..DEFAULTS
     },
     Scenario {
         name: "handover-while-cut-off",
-        proves: "a leader hands its leaderships over while it is being cut off: no check fails, each shard is led by one",
-        round: |dice| {
-            let (leader, rest) = (Group::one(Who::Leader), Group::AllBut(vec![Who::Leader]));
-            let both_ways = dice.random();
-            let cut = Act::Harm { from: leader.clone(), to: rest, harm: Harm::Cut, both_ways };
-            let acts = vec![Act::AskToEnd(leader), Act::Hold(ms(dice, 0, 150)), cut, Act::Hold(ms(dice, 3_000, 8_000))];
-            mended_and_back(acts)
+        proves: "a leader is partitioned during a leadership transfer: no check fails, and each shard has one leader",
+        round: |rng| {
+            let (leader, rest) = (TargetSet::one(Target::Leader), TargetSet::AllBut(vec![Target::Leader]));
+            let both_ways = rng.random();
+            let cut = Action::DropPackets { from: leader.clone(), to: rest, fault: LinkFault::Cut, both_ways };
+            let actions = vec![
+                Action::Terminate(leader),
+                Action::Sleep(random_ms(rng, 0, 150)),
+                cut,
+                Action::Sleep(random_ms(rng, 3_000, 8_000)),
+            ];
+            then_heal_and_restart(actions)
         },
-        ..PLAIN
+        ..DEFAULTS
     },
     Scenario {
         name: "handover-unheard",
-        proves: "a leader hands its leaderships over and hears of nobody who took them, but routers reach it: it does not answer alone",
-        round: |dice| {
-            let leader = Group::one(Who::Leader);
-            let cut = Act::Harm { from: peers_of_leader(), to: leader.clone(), harm: Harm::Cut, both_ways: false };
-            mended_and_back(vec![cut, Act::AskToEnd(leader), Act::Hold(ms(dice, 3_000, 6_000))])
+        proves: "a leader transfers leadership, but only routers can reach it: it stops serving lease reads",
+        round: |rng| {
+            let leader = TargetSet::one(Target::Leader);
+            let cut = Action::DropPackets {
+                from: peers_of_leader(),
+                to: leader.clone(),
+                fault: LinkFault::Cut,
+                both_ways: false,
+            };
+            then_heal_and_restart(vec![cut, Action::Terminate(leader), Action::Sleep(random_ms(rng, 3_000, 6_000))])
         },
-        ..PLAIN
+        ..DEFAULTS
     },
     Scenario {
         name: "leader-cut-off-from-nodes",
-        proves: "a leader reaches no other node, but all routers reach it: it stops answering alone before another one leads",
-        round: |dice| {
-            // What one router writes by the next leader is what another one still asks the last one about.
-            let cut = harmed(Group::one(Who::Leader), peers_of_leader(), Harm::Cut, dice.random(), dice);
-            [vec![Act::Exempt], cut].concat()
+        proves: "a leader is cut off from nodes but not routers: it stops serving lease reads before a successor leads",
+        round: |rng| {
+            // One router writes through the new leader while another still reads the same numbers from the old one.
+            let cut =
+                link_fault_round(TargetSet::one(Target::Leader), peers_of_leader(), LinkFault::Cut, rng.random(), rng);
+            [vec![Action::StartExemptions], cut].concat()
         },
-        ..PLAIN
+        ..DEFAULTS
     },
     Scenario {
         name: "leader-half-cut-off-while-follower-restarts",
-        proves: "a leader is cut off from one follower and the other one restarts: it forgets what it owed and keeps it all the same",
-        round: |dice| {
-            let (cut, restarts) = (Group::one(Who::Follower), Group::one(Who::Other));
+        proves: "a leader is cut off from one follower while the other restarts: the lease holds across the restart",
+        round: |rng| {
+            let (cut, restarted) = (TargetSet::one(Target::Follower), TargetSet::one(Target::ThirdNode));
             vec![
-                Act::Harm { from: Group::one(Who::Leader), to: cut, harm: Harm::Cut, both_ways: true },
-                Act::Hold(ms(dice, 1_000, 3_000)),
-                Act::Kill(restarts.clone()),
-                Act::Start(restarts),
-                Act::Hold(ms(dice, 2_000, 5_000)),
-                Act::Mend,
-                WHOLE,
+                Action::DropPackets {
+                    from: TargetSet::one(Target::Leader),
+                    to: cut,
+                    fault: LinkFault::Cut,
+                    both_ways: true,
+                },
+                Action::Sleep(random_ms(rng, 1_000, 3_000)),
+                Action::Kill(restarted.clone()),
+                Action::Start(restarted),
+                Action::Sleep(random_ms(rng, 2_000, 5_000)),
+                Action::HealNetwork,
+                WAIT_HEALTHY,
             ]
         },
-        ..PLAIN
+        ..DEFAULTS
     },
     Scenario {
         name: "loss",
-        proves: "some packets between all processes are lost: late is allowed, wrong is not",
+        proves: "all links lose some packets: responses may be late, but never wrong",
         may_fail: true,
-        round: |dice| {
-            let percent = dice.random_range(1..=10);
-            harmed(Group::everybody(), Group::everybody(), Harm::Loss(percent), false, dice)
+        round: |rng| {
+            let percent = rng.random_range(1..=10);
+            link_fault_round(
+                TargetSet::whole_cluster(),
+                TargetSet::whole_cluster(),
+                LinkFault::Loss(percent),
+                false,
+                rng,
+            )
         },
-        ..PLAIN
+        ..DEFAULTS
     },
     Scenario {
         name: "delay",
-        proves: "all that a leader sends and hears comes late: others are asked meanwhile, no check fails",
-        round: |dice| {
-            let leader = Group::one(Who::Leader);
-            let delay = Act::Delay(leader, ms(dice, 5, 400), ms(dice, 1, 100));
-            vec![delay, Act::Hold(ms(dice, 5_000, 15_000)), Act::Mend, WHOLE]
+        proves: "all of a leader's packets are delayed: reads are hedged to other replicas, and no check fails",
+        round: |rng| {
+            let leader = TargetSet::one(Target::Leader);
+            let delay = Action::Delay(leader, random_ms(rng, 5, 400), random_ms(rng, 1, 100));
+            vec![delay, Action::Sleep(random_ms(rng, 5_000, 15_000)), Action::HealNetwork, WAIT_HEALTHY]
         },
-        ..PLAIN
+        ..DEFAULTS
     },
 ];
 
-/// All but the leader and the routers.
-fn peers_of_leader() -> Group {
-    Group::AllBut(vec![Who::Leader, Who::Router(0), Who::Router(1)])
+/// Every process except the leader and the routers.
+fn peers_of_leader() -> TargetSet {
+    TargetSet::AllBut(vec![Target::Leader, Target::Router(0), Target::Router(1)])
 }
 
-/// After these acts the network is mended, and the leader, which has ended as it was asked to, is started again.
-fn mended_and_back(mut acts: Vec<Act>) -> Vec<Act> {
-    let leader = Group::one(Who::Leader);
-    acts.extend([Act::Mend, Act::Ended(leader.clone()), Act::Start(leader), WHOLE]);
-    acts
+/// Appends actions that heal the network, wait for the terminated leader to exit, and restart it.
+fn then_heal_and_restart(mut actions: Vec<Action>) -> Vec<Action> {
+    let leader = TargetSet::one(Target::Leader);
+    actions.extend([Action::HealNetwork, Action::WaitExited(leader.clone()), Action::Start(leader), WAIT_HEALTHY]);
+    actions
 }
 
-/// The network is harmed, for longer than any election, and mended.
-fn harmed(from: Group, to: Group, harm: Harm, both_ways: bool, dice: &mut StdRng) -> Vec<Act> {
-    vec![Act::Harm { from, to, harm, both_ways }, Act::Hold(ms(dice, 5_000, 20_000)), Act::Mend, WHOLE]
+/// Applies a network fault for longer than any election takes, then heals it.
+fn link_fault_round(
+    from: TargetSet,
+    to: TargetSet,
+    fault: LinkFault,
+    both_ways: bool,
+    rng: &mut StdRng,
+) -> Vec<Action> {
+    vec![
+        Action::DropPackets { from, to, fault, both_ways },
+        Action::Sleep(random_ms(rng, 5_000, 20_000)),
+        Action::HealNetwork,
+        WAIT_HEALTHY,
+    ]
 }

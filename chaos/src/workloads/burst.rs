@@ -1,4 +1,4 @@
-//! Many opt-outs at a time, so that whatever happens happens in the middle of them.
+//! A burst of concurrent opt-outs, so that a fault always hits writes in flight.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -6,64 +6,63 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use anyhow::{Context, Result};
 use dnc_core::number::PhoneNumber;
 use dnc_core::tenant::DEFAULT_TENANT;
-use dnc_tests::cluster::Contact;
-use dnc_tests::grpc::Router;
+use dnc_tests::cluster::RouterEndpoint;
+use dnc_tests::grpc::RouterClient;
 use tokio::task::JoinSet;
 
-use super::watch::{Keeper, Watch};
+use super::monitor::{FalseClearMonitor, Watchlist};
 use super::{AREAS, Findings};
 
-/// Who suppress at a time.
-const CALLERS: usize = 24;
+const WRITERS: usize = 24;
 
-/// The exchange of the numbers, in every area code in turn: none of the workload's.
+/// The exchange (middle 3 digits) of all numbers, which the base workload does not use. The area code rotates.
 const EXCHANGE: &str = "776";
 
-/// The workload.
-pub struct Burst {
-    routers: Vec<Contact>,
-    watch: Watch,
-    callers: JoinSet<()>,
-    /// How many numbers were taken.
-    taken: Arc<AtomicUsize>,
+/// Writes opt-outs concurrently, and verifies that no acknowledged one is ever reported as CLEAR.
+pub struct BurstWorkload {
+    routers: Vec<RouterEndpoint>,
+    monitor: FalseClearMonitor,
+    writers: JoinSet<()>,
+    /// The index of the next unused phone number.
+    next_index: Arc<AtomicUsize>,
 }
 
-// === impl Burst ===
+// === impl BurstWorkload ===
 
-impl Burst {
-    /// Begins to watch every router.
-    pub fn begin(routers: &[Contact]) -> Burst {
-        let watch = Watch::begin(routers, DEFAULT_TENANT);
-        Burst { routers: routers.to_vec(), watch, callers: JoinSet::new(), taken: Arc::default() }
+impl BurstWorkload {
+    /// Starts monitoring every router.
+    pub fn start(routers: &[RouterEndpoint]) -> BurstWorkload {
+        let monitor = FalseClearMonitor::start(routers, DEFAULT_TENANT);
+        BurstWorkload { routers: routers.to_vec(), monitor, writers: JoinSet::new(), next_index: Arc::default() }
     }
 
-    /// Begins to suppress; each caller goes on until it is not acknowledged.
-    pub async fn rise(&mut self) -> Result<()> {
-        self.callers.shutdown().await;
-        for caller in 0..CALLERS {
-            let router = self.routers[caller % self.routers.len()].connect().await?;
-            self.callers.spawn(call_on(router, self.watch.keeper(), Arc::clone(&self.taken)));
+    /// Starts the writers. Each stops at its first failed write.
+    pub async fn start_writers(&mut self) -> Result<()> {
+        self.writers.shutdown().await;
+        for writer in 0..WRITERS {
+            let router = self.routers[writer % self.routers.len()].connect().await?;
+            self.writers.spawn(write_until_failure(router, self.monitor.watchlist(), Arc::clone(&self.next_index)));
         }
         Ok(())
     }
 
-    /// Ends, with what was seen.
-    pub async fn end(mut self) -> Result<Findings> {
-        self.callers.shutdown().await;
-        self.watch.end().await
+    /// Stops the workload and returns its findings.
+    pub async fn finish(mut self) -> Result<Findings> {
+        self.writers.shutdown().await;
+        self.monitor.finish().await
     }
 }
 
-async fn call_on(router: Router, keeper: Keeper, taken: Arc<AtomicUsize>) {
-    while let Ok(number) = nth(taken.fetch_add(1, Ordering::Relaxed)) {
+async fn write_until_failure(router: RouterClient, watchlist: Watchlist, next_index: Arc<AtomicUsize>) {
+    while let Ok(number) = nth_number(next_index.fetch_add(1, Ordering::Relaxed)) {
         let Ok(_) = router.suppress(&number.to_string(), "").await else { return };
-        keeper.keep(number);
+        watchlist.insert(number);
     }
 }
 
-fn nth(at: usize) -> Result<PhoneNumber> {
-    let area = AREAS.clone().nth(at % AREAS.len()).context("an area code")?;
-    Ok(PhoneNumber::parse(&format!("{area}{EXCHANGE}{:04}", at / AREAS.len()))?)
+fn nth_number(index: usize) -> Result<PhoneNumber> {
+    let area = AREAS.clone().nth(index % AREAS.len()).context("an area code")?;
+    Ok(PhoneNumber::parse(&format!("{area}{EXCHANGE}{:04}", index / AREAS.len()))?)
 }
 
 #[cfg(test)]
@@ -71,9 +70,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_number_is_another_one_until_there_are_no_more() {
-        assert_ne!(nth(0).expect("a number"), nth(1).expect("a number"));
-        assert!(nth(AREAS.len() * 10_000 - 1).is_ok());
-        assert!(nth(AREAS.len() * 10_000).is_err());
+    fn numbers_are_distinct_until_exhausted() {
+        assert_ne!(nth_number(0).expect("a number"), nth_number(1).expect("a number"));
+        assert!(nth_number(AREAS.len() * 10_000 - 1).is_ok());
+        assert!(nth_number(AREAS.len() * 10_000).is_err());
     }
 }

@@ -1,4 +1,5 @@
-//! Exemptions that are granted and revoked: once a revocation is acknowledged, nothing lifts the listing any more.
+//! Repeatedly grants and revokes exemptions. Once a revocation is acknowledged, the exemption must no longer override
+//! the listing.
 
 use std::time::Duration;
 
@@ -6,92 +7,100 @@ use anyhow::{Context, Result};
 use dnc_client::Client;
 use dnc_core::number::PhoneNumber;
 use dnc_proto::v1;
-use dnc_tests::cluster::Contact;
-use dnc_tests::numbers::{Numbers, today};
+use dnc_tests::cluster::RouterEndpoint;
+use dnc_tests::numbers::{TestNumbers, today};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::watch::{Keeper, Watch};
-use super::{Findings, LIMIT, PAUSE};
+use super::monitor::{FalseClearMonitor, Watchlist};
+use super::{Findings, OPERATION_TIMEOUT, POLL_INTERVAL};
 
-/// Whose exemptions they are: nobody else asks for this tenant.
+/// A tenant that only this workload uses.
 const TENANT: &str = "exempting";
 
-/// Numbers that are exempted in turn; all of them are on a list.
+/// How many listed numbers are exempted.
 const NUMBERS: usize = 24;
 
-/// How long one stays exempted, and then does not, at least; each number has a pace of its own.
-const PACE: Duration = Duration::from_millis(200);
+/// The minimum time between a grant and a revocation, and vice versa. Each number uses a different interval.
+const MIN_TOGGLE_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The workload.
-pub struct Exempt {
-    watch: Watch,
+/// Runs one grant-and-revoke loop per number, and monitors the routers.
+pub struct ExemptionWorkload {
+    monitor: FalseClearMonitor,
     stop: CancellationToken,
-    working: Vec<JoinHandle<Result<()>>>,
+    tasks: Vec<JoinHandle<Result<()>>>,
 }
 
-// === impl Exempt ===
+// === impl ExemptionWorkload ===
 
-impl Exempt {
-    /// Makes the tenant, and begins to grant and to revoke.
-    pub async fn begin(routers: &[Contact]) -> Result<Exempt> {
-        let client = Contact::client(routers)?;
-        // One that holds no list is answered from none, and then there is nothing to lift.
-        let holds = Some(v1::Holds { everything: true, ..v1::Holds::default() });
-        let tenant = v1::CreateTenantRequest { name: TENANT.into(), holds, ..v1::CreateTenantRequest::default() };
-        client.create_tenant(tenant).await.context("make a tenant")?;
-        let (watch, stop) = (Watch::begin(routers, TENANT), CancellationToken::new());
-        let numbers = Numbers::for_clients(1).listed.into_iter().take(NUMBERS).zip(1u32..);
-        let working = numbers.map(|(number, turn)| {
+impl ExemptionWorkload {
+    /// Creates the tenant and starts the loops.
+    pub async fn start(routers: &[RouterEndpoint]) -> Result<ExemptionWorkload> {
+        let client = RouterEndpoint::client(routers)?;
+        // Without list subscriptions, the tenant would have no listing to override.
+        let subscriptions = Some(v1::Holds { everything: true, ..v1::Holds::default() });
+        let tenant =
+            v1::CreateTenantRequest { name: TENANT.into(), holds: subscriptions, ..v1::CreateTenantRequest::default() };
+        client.create_tenant(tenant).await.context("create the tenant")?;
+        let (monitor, stop) = (FalseClearMonitor::start(routers, TENANT), CancellationToken::new());
+        let numbers = TestNumbers::for_clients(1).listed.into_iter().take(NUMBERS).zip(1u32..);
+        let tasks = numbers.map(|(number, ordinal)| {
             let client = client.clone().for_tenant(TENANT)?;
-            let (keeper, stop) = (watch.keeper(), stop.clone());
-            anyhow::Ok(tokio::spawn(work(client, number, PACE + PACE * turn / 8, keeper, stop)))
+            let (watchlist, stop) = (monitor.watchlist(), stop.clone());
+            anyhow::Ok(tokio::spawn(toggle_exemption(
+                client,
+                number,
+                MIN_TOGGLE_INTERVAL + MIN_TOGGLE_INTERVAL * ordinal / 8,
+                watchlist,
+                stop,
+            )))
         });
-        let working = working.collect::<Result<_>>()?;
-        Ok(Exempt { watch, stop, working })
+        let tasks = tasks.collect::<Result<_>>()?;
+        Ok(ExemptionWorkload { monitor, stop, tasks })
     }
 
-    /// Ends once every exemption is revoked, with what was seen.
-    pub async fn end(self) -> Result<Findings> {
+    /// Waits until every exemption is revoked, and returns the findings.
+    pub async fn finish(self) -> Result<Findings> {
         self.stop.cancel();
-        for working in self.working {
-            // Where nobody answers any more, what was seen so far is what there is to tell.
-            let _ = working.await.context("a task broke down")?;
+        for task in self.tasks {
+            // If the cluster no longer responds, still report the findings so far.
+            let _ = task.await.context("a task panicked")?;
         }
-        self.watch.end().await
+        self.monitor.finish().await
     }
 }
 
-async fn work(
+async fn toggle_exemption(
     client: Client,
     number: PhoneNumber,
-    pace: Duration,
-    keeper: Keeper,
+    interval: Duration,
+    watchlist: Watchlist,
     stop: CancellationToken,
 ) -> Result<()> {
     while !stop.is_cancelled() {
-        keeper.let_go(number);
+        watchlist.remove(number);
         let grant = v1::GrantExemptionRequest {
             phone_number: number.to_string(),
             ground: "purchase".into(),
             since: today().to_string(),
             granted_by: "chaos".into(),
-            // It was revoked on the same day.
+            // Needed because the previous exemption was revoked on the same day.
             force: true,
             ..v1::GrantExemptionRequest::default()
         };
-        // One of unknown outcome may be granted after it was revoked: of this number nothing can be said any more.
+        // Stop on an error: a grant with an unknown outcome could apply after the revocation, so the number could not
+        // be verified.
         client.grant_exemption(grant).await.context("grant")?;
-        sleep(pace).await;
-        timeout(LIMIT, revoke(&client, number)).await.context("revoke in time")?;
-        keeper.keep(number);
-        sleep(pace).await;
+        sleep(interval).await;
+        timeout(OPERATION_TIMEOUT, revoke(&client, number)).await.context("the revocation timed out")?;
+        watchlist.insert(number);
+        sleep(interval).await;
     }
     Ok(())
 }
 
-/// Revokes all that stands, again until it is acknowledged.
+/// Revokes the number's active exemptions, retrying until acknowledged.
 async fn revoke(client: &Client, number: PhoneNumber) {
     let request = v1::RevokeExemptionRequest {
         phone_number: number.to_string(),
@@ -100,6 +109,6 @@ async fn revoke(client: &Client, number: PhoneNumber) {
         ..v1::RevokeExemptionRequest::default()
     };
     while client.revoke_exemption(request.clone()).await.is_err() {
-        sleep(PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
 }

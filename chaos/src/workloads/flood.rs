@@ -1,7 +1,8 @@
-//! More callers than routers take in: what is refused must be refused early, what is taken in must be answered as fast as ever.
+//! Overloads the routers. Excess requests must be throttled early, and admitted requests must be served at the normal
+//! rate.
 //!
-//! Patient callers that are refused come back when they were told to, as the client's retry policy has it. How much is
-//! answered is compared between floods that take turns, many times: what else the machine does for a while hits both alike.
+//! Clients that back off wait for the router's retry delay, like the client library. Baseline and overload floods
+//! alternate many times, so that unrelated load on the machine affects both throughputs equally.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -9,145 +10,144 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use dnc_client::pushback;
-use dnc_tests::cluster::Contact;
-use dnc_tests::grpc::Router;
-use dnc_tests::numbers::Numbers;
+use dnc_tests::cluster::RouterEndpoint;
+use dnc_tests::grpc::RouterClient;
+use dnc_tests::numbers::TestNumbers;
 use dnc_tests::wait::until;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use super::{Findings, Shared};
-use crate::plan::Callers;
-use crate::say;
+use super::{Findings, SharedFindings};
+use crate::plan::FloodConfig;
+use crate::print_line;
 
-/// Requests that a router takes in at once in a scenario that floods it: so few that a few hundred callers are too many.
+/// The routers' in-flight request limit in flood scenarios. It is low, so that a few hundred clients exceed it.
 pub const IN_FLIGHT: usize = 32;
 
-/// Callers that share a connection.
-const SHARING: usize = 64;
+const CLIENTS_PER_CONNECTION: usize = 64;
 
-/// Numbers in each bulk: enough work that callers meet.
-const BULK: usize = 100;
+/// Numbers per bulk check: enough work for requests to overlap.
+const BATCH_SIZE: usize = 100;
 
-/// How long making the tenant may take.
-const MADE: Duration = Duration::from_secs(10);
+const CREATE_TENANT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// An impatient caller comes back after this time: sooner than it is asked to.
-const RUDE: Duration = Duration::from_millis(100);
+/// The retry delay of a client that does not back off. It is shorter than the delay that the router requests.
+const EAGER_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// How much must be answered while more call than are taken in, as a part of what is answered while as many do.
+/// The minimum throughput under overload, as a fraction of the throughput at exactly the in-flight limit.
 const GOODPUT_MIN: f64 = 0.9;
 
-/// The workload.
+/// Runs floods of bulk checks and compares their throughput.
 #[derive(Default)]
-pub struct Flood {
-    callers: JoinSet<()>,
+pub struct FloodWorkload {
+    clients: JoinSet<()>,
     counts: Arc<Counts>,
-    /// The flood that there is, and when it began.
-    now: Option<(Instant, Callers)>,
+    /// The start time and configuration of the running flood.
+    current: Option<(Instant, FloodConfig)>,
     goodput: Goodput,
-    found: Shared,
+    findings: SharedFindings,
 }
 
-/// How much is answered while more call than are taken in.
+/// The rate of successful requests under overload, relative to the baseline.
 #[derive(Debug, Default)]
 struct Goodput {
-    /// Answers a second of the last flood of as many as are taken in.
-    usual: Option<f64>,
-    /// Of each flood of more, which part of the usual just before it.
-    kept: Vec<f64>,
+    /// Successful requests per second in the latest flood with a load factor of 1.
+    baseline: Option<f64>,
+    /// Each overload flood's throughput, as a fraction of the preceding baseline.
+    ratios: Vec<f64>,
 }
 
 #[derive(Debug, Default)]
 struct Counts {
-    answered: AtomicUsize,
-    refused: AtomicUsize,
+    succeeded: AtomicUsize,
+    throttled: AtomicUsize,
     failed: AtomicUsize,
 }
 
 // === impl Goodput ===
 
 impl Goodput {
-    fn see(&mut self, times: usize, answered: f64) {
-        match self.usual {
-            _ if times == 1 => self.usual = Some(answered),
-            Some(usual) => self.kept.push(answered / usual),
+    fn record(&mut self, load_factor: usize, throughput: f64) {
+        match self.baseline {
+            _ if load_factor == 1 => self.baseline = Some(throughput),
+            Some(baseline) => self.ratios.push(throughput / baseline),
             None => {}
         }
     }
 
-    /// The middle one of all parts, the lower of two; nothing if there was nothing to compare.
-    fn middle(&self) -> Option<f64> {
-        let mut sorted = self.kept.clone();
+    /// Returns the lower median of the ratios, or `None` if there are none.
+    fn median(&self) -> Option<f64> {
+        let mut sorted = self.ratios.clone();
         sorted.sort_by(f64::total_cmp);
         sorted.get(sorted.len().checked_sub(1)? / 2).copied()
     }
 }
 
-// === impl Flood ===
+// === impl FloodWorkload ===
 
-impl Flood {
-    /// They begin to ask, so many of them at each router.
-    pub async fn rise(&mut self, routers: &[Contact], callers: Callers) -> Result<()> {
-        let Callers { times, tenant, patient } = callers;
-        ensure!(self.now.is_none(), "there is a flood");
-        let numbers = Numbers::for_clients(1);
-        let bulk: Arc<[String]> = numbers.clear.iter().take(BULK).map(ToString::to_string).collect();
-        let first = routers.first().context("there is a router")?;
-        // The router may be full of what ran before: it is asked until it takes this in.
-        until(MADE, "the tenant to be made", || async {
+impl FloodWorkload {
+    /// Starts `IN_FLIGHT * load_factor` clients for each router.
+    pub async fn start(&mut self, routers: &[RouterEndpoint], config: FloodConfig) -> Result<()> {
+        let FloodConfig { load_factor, tenant, backs_off } = config;
+        ensure!(self.current.is_none(), "a flood is already running");
+        let numbers = TestNumbers::for_clients(1);
+        let batch: Arc<[String]> = numbers.clear.iter().take(BATCH_SIZE).map(ToString::to_string).collect();
+        let first = routers.first().context("no routers")?;
+        // Retry, because the router may still be saturated by the previous flood.
+        until(CREATE_TENANT_TIMEOUT, "the tenant to be created", || async {
             Ok(Some(first.connect().await?.create_tenant(tenant).await?))
         })
         .await?;
         for router in routers {
-            for _ in 0..(IN_FLIGHT * times).div_ceil(SHARING) {
+            for _ in 0..(IN_FLIGHT * load_factor).div_ceil(CLIENTS_PER_CONNECTION) {
                 let router = router.connect().await?;
-                for _ in 0..SHARING.min(IN_FLIGHT * times) {
-                    let (router, bulk, counts) = (router.clone(), Arc::clone(&bulk), Arc::clone(&self.counts));
-                    self.callers.spawn(call_on(router, tenant, patient, bulk, counts));
+                for _ in 0..CLIENTS_PER_CONNECTION.min(IN_FLIGHT * load_factor) {
+                    let (router, batch, counts) = (router.clone(), Arc::clone(&batch), Arc::clone(&self.counts));
+                    self.clients.spawn(check_loop(router, tenant, backs_off, batch, counts));
                 }
             }
         }
-        self.now = Some((Instant::now(), callers));
+        self.current = Some((Instant::now(), config));
         Ok(())
     }
 
-    /// They end; what they saw in words.
-    pub async fn ebb(&mut self) -> Result<String> {
-        let (began, Callers { times, .. }) = self.now.take().context("there is no flood")?;
+    /// Stops the clients, and returns a summary of their results.
+    pub async fn stop(&mut self) -> Result<String> {
+        let (started, FloodConfig { load_factor, .. }) = self.current.take().context("there is no flood")?;
         let take = |count: &AtomicUsize| u32::try_from(count.swap(0, Ordering::Relaxed)).unwrap_or(u32::MAX);
-        let answered = f64::from(take(&self.counts.answered)) / began.elapsed().as_secs_f64();
-        let (refused, failed) = (take(&self.counts.refused), take(&self.counts.failed));
-        self.callers.shutdown().await;
-        let told =
-            format!("{answered:.0} bulks of {BULK} answered a second, {refused} refused, {failed} failed otherwise");
-        ensure!(times == 1 || refused > 0, "nobody was refused: {told}");
-        self.goodput.see(times, answered);
-        self.found.add(1, if failed == 0 { Ok(()) } else { Err(anyhow!("{times} times as many callers: {told}")) });
-        Ok(told)
+        let throughput = f64::from(take(&self.counts.succeeded)) / started.elapsed().as_secs_f64();
+        let (throttled, failed) = (take(&self.counts.throttled), take(&self.counts.failed));
+        self.clients.shutdown().await;
+        let summary =
+            format!("{throughput:.0} batches of {BATCH_SIZE} per second, {throttled} throttled, {failed} failed");
+        ensure!(load_factor == 1 || throttled > 0, "no request was throttled: {summary}");
+        self.goodput.record(load_factor, throughput);
+        self.findings
+            .record(1, if failed == 0 { Ok(()) } else { Err(anyhow!("at {load_factor}x capacity: {summary}")) });
+        Ok(summary)
     }
 
-    /// What was seen.
-    pub fn end(self) -> Findings {
-        if let Some(middle) = self.goodput.middle() {
-            let told = format!("{:.0} % of the usual was answered while more called than are taken in", middle * 100.0);
-            say(&format!("  {told}"));
-            let less = || anyhow!("{told}; of each flood: {:.2?}", self.goodput.kept);
-            self.found.add(1, if middle >= GOODPUT_MIN { Ok(()) } else { Err(less()) });
+    /// Validates the median goodput, and returns all findings.
+    pub fn finish(self) -> Findings {
+        if let Some(median) = self.goodput.median() {
+            let summary = format!("goodput under overload was {:.0}% of the baseline", median * 100.0);
+            print_line(&format!("  {summary}"));
+            let too_low = || anyhow!("{summary}; per flood: {:.2?}", self.goodput.ratios);
+            self.findings.record(1, if median >= GOODPUT_MIN { Ok(()) } else { Err(too_low()) });
         }
-        self.found.read()
+        self.findings.snapshot()
     }
 }
 
-async fn call_on(router: Router, tenant: &str, patient: bool, bulk: Arc<[String]>, counts: Arc<Counts>) {
+async fn check_loop(router: RouterClient, tenant: &str, backs_off: bool, batch: Arc<[String]>, counts: Arc<Counts>) {
     loop {
-        let answer = router.bulk_for(tenant, &bulk).await;
-        let (count, pause) = match answer.as_ref().map_err(pushback) {
-            Ok(_) => (&counts.answered, None),
-            Err(Some(asked)) if patient => (&counts.refused, Some(asked.mul_f64(rand::random_range(1.0..1.5)))),
-            Err(Some(_)) => (&counts.refused, Some(RUDE)),
-            // A refusal that names no time is a failure like any other.
-            Err(None) => (&counts.failed, Some(RUDE)),
+        let result = router.bulk_check_for(tenant, &batch).await;
+        let (count, pause) = match result.as_ref().map_err(pushback) {
+            Ok(_) => (&counts.succeeded, None),
+            Err(Some(delay)) if backs_off => (&counts.throttled, Some(delay.mul_f64(rand::random_range(1.0..1.5)))),
+            Err(Some(_)) => (&counts.throttled, Some(EAGER_RETRY_DELAY)),
+            // An error without a retry delay counts as a failure, not as throttling.
+            Err(None) => (&counts.failed, Some(EAGER_RETRY_DELAY)),
         };
         count.fetch_add(1, Ordering::Relaxed);
         if let Some(pause) = pause {
@@ -161,16 +161,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_flood_is_held_against_the_usual_just_before_it_and_the_middle_one_counts() {
+    fn goodput_is_median_ratio_to_preceding_baseline() {
         let mut goodput = Goodput::default();
-        goodput.see(5, 10.0);
-        assert_eq!(goodput.middle(), None, "there was nothing to hold it against");
-        // Something else keeps the machine busy from the fourth flood on.
-        for (times, answered) in [(1, 100.0), (5, 95.0), (1, 100.0), (5, 40.0), (1, 50.0), (5, 50.0)] {
-            goodput.see(times, answered);
+        goodput.record(5, 10.0);
+        assert_eq!(goodput.median(), None, "there is no baseline yet");
+        // Unrelated load slows the machine from the fourth flood on.
+        for (load_factor, throughput) in [(1, 100.0), (5, 95.0), (1, 100.0), (5, 40.0), (1, 50.0), (5, 50.0)] {
+            goodput.record(load_factor, throughput);
         }
-        assert_eq!(goodput.middle(), Some(0.95));
-        goodput.see(5, 25.0);
-        assert_eq!(goodput.middle(), Some(0.5), "the lower of two");
+        assert_eq!(goodput.median(), Some(0.95));
+        goodput.record(5, 25.0);
+        assert_eq!(goodput.median(), Some(0.5), "an even count should give the lower median");
     }
 }

@@ -1,204 +1,204 @@
-//! What is done beside the load, by a scenario that needs it: lists that are replaced, rules that are
-//! added, exemptions that come and go, callers in floods.
+//! Scenario-specific workloads that run alongside the base load: list imports, new rules, exemption changes and client
+//! floods.
 //!
-//! Each workload asks both routers all the time whether what was acknowledged is so. What they saw that
-//! must not be ends up in [`Findings`].
+//! The workloads continuously query both routers to verify that acknowledged changes are in effect, and record
+//! violations in [`Findings`].
 
 mod burst;
-mod crowd;
 mod exempt;
+mod filter_growth;
 mod flood;
 mod lists;
-mod repeats;
+mod monitor;
+mod retries;
 mod rules;
-mod watch;
 
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use dnc_tests::cluster::Contact;
+use dnc_tests::cluster::RouterEndpoint;
 use dnc_tests::numbers::COVERED;
 
-use self::burst::Burst;
-use self::crowd::Crowd;
-use self::exempt::Exempt;
-use self::flood::Flood;
+use self::burst::BurstWorkload;
+use self::exempt::ExemptionWorkload;
+use self::filter_growth::FilterGrowthWorkload;
+use self::flood::FloodWorkload;
 #[cfg(test)]
 pub use self::flood::IN_FLIGHT;
-use self::lists::Lists;
-use self::repeats::Repeats;
-use self::rules::Rules;
-use crate::plan::Callers;
+use self::lists::ListWorkload;
+use self::retries::RetryWorkload;
+use self::rules::RuleWorkload;
+use crate::plan::FloodConfig;
 
-/// Area codes in which workloads list numbers: covered, and none of those of the lists that are replaced meanwhile.
+/// The area codes in which workloads list numbers. The test lists cover them, and the list import workload does not use
+/// them.
 const AREAS: Range<u16> = dnc_tests::lists::AREAS.end..COVERED.end;
 
-/// How long anything that was begun may take, tries again included.
-const LIMIT: Duration = Duration::from_secs(90);
+/// The timeout for any workload operation, including retries.
+const OPERATION_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// Between two tries, and between two looks.
-const PAUSE: Duration = Duration::from_millis(50);
+/// The pause between retries, and between polls.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// How many mistakes are told one by one.
-const TOLD: usize = 20;
+const MAX_MESSAGES: usize = 20;
 
-/// What was looked at, and what was wrong.
+/// The results of validating a set of responses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Findings {
-    /// How many answers were held against the truth.
+    /// The number of validated responses.
     pub checked: usize,
-    /// How many must not have been given.
-    pub broken: usize,
-    /// The first of them in words.
-    pub told: Vec<String>,
+    /// The number of incorrect responses.
+    pub violations: usize,
+    /// Descriptions of the first violations.
+    pub messages: Vec<String>,
 }
 
 /// Findings that several tasks add to.
 #[derive(Clone, Debug, Default)]
-struct Shared(Arc<Mutex<Findings>>);
+struct SharedFindings(Arc<Mutex<Findings>>);
 
-/// All workloads of one run; each begins when it is first asked for.
+/// The workloads of one run. Each starts on first use.
 #[derive(Default)]
 pub struct Workloads {
-    lists: Option<Lists>,
-    rules: Option<Rules>,
-    flood: Option<Flood>,
-    burst: Option<Burst>,
-    crowd: Option<Crowd>,
-    exempt: Option<Exempt>,
-    repeats: Option<Repeats>,
+    lists: Option<ListWorkload>,
+    rules: Option<RuleWorkload>,
+    flood: Option<FloodWorkload>,
+    burst: Option<BurstWorkload>,
+    filter_growth: Option<FilterGrowthWorkload>,
+    exemptions: Option<ExemptionWorkload>,
+    retries: Option<RetryWorkload>,
 }
 
 // === impl Findings ===
 
 impl Findings {
-    /// So many were looked at, with this outcome.
-    pub fn add(&mut self, looked_at: usize, mistake: Result<()>) {
-        self.checked += looked_at;
-        if let Err(mistake) = mistake {
-            self.broken += 1;
-            if self.told.len() < TOLD {
-                self.told.push(format!("{mistake:#}"));
+    /// Counts `checked` validations, and one violation if `result` is an error.
+    pub fn record(&mut self, checked: usize, result: Result<()>) {
+        self.checked += checked;
+        if let Err(result) = result {
+            self.violations += 1;
+            if self.messages.len() < MAX_MESSAGES {
+                self.messages.push(format!("{result:#}"));
             }
         }
     }
 }
 
-// === impl Shared ===
+// === impl SharedFindings ===
 
-impl Shared {
-    fn add(&self, looked_at: usize, mistake: Result<()>) {
-        self.0.lock().expect("nobody panics while holding it").add(looked_at, mistake);
+impl SharedFindings {
+    fn record(&self, checked: usize, result: Result<()>) {
+        self.0.lock().expect("the lock should not be poisoned").record(checked, result);
     }
 
-    fn read(&self) -> Findings {
-        self.0.lock().expect("nobody panics while holding it").clone()
+    fn snapshot(&self) -> Findings {
+        self.0.lock().expect("the lock should not be poisoned").clone()
     }
 }
 
 // === impl Workloads ===
 
 impl Workloads {
-    /// Begins to replace a list; comes back when the first of its blocks are on their way to the nodes.
-    pub async fn load(&mut self, routers: &[Contact]) -> Result<()> {
+    /// Starts importing the next list version. Returns once its first blocks are being sent to the nodes.
+    pub async fn start_import(&mut self, routers: &[RouterEndpoint]) -> Result<()> {
         if self.lists.is_none() {
-            self.lists = Some(Lists::begin(routers).await?);
+            self.lists = Some(ListWorkload::start(routers).await?);
         }
-        self.lists.as_mut().context("it was made just now")?.load().await
+        self.lists.as_mut().context("the workload should be initialized")?.start_import().await
     }
 
-    /// Waits until the list that is being replaced has been.
-    pub async fn loaded(&mut self) -> Result<()> {
-        self.lists.as_mut().context("no list is being replaced")?.loaded().await
+    /// Waits until the imported version is active.
+    pub async fn wait_imported(&mut self) -> Result<()> {
+        self.lists.as_mut().context("no list is being replaced")?.wait_imported().await
     }
 
-    /// Begins to add a rule through one router, and watches all of them from when it is acknowledged.
-    pub fn add_rule(&mut self, through: usize, routers: &[Contact]) -> Result<()> {
-        ensure!(through < routers.len(), "there is no router {through}");
-        self.rules.get_or_insert_with(|| Rules::begin(routers)).begin_adding(through)
+    /// Starts adding a rule through one router. Once the rule is acknowledged, every router is monitored for it.
+    pub fn add_rule(&mut self, router: usize, routers: &[RouterEndpoint]) -> Result<()> {
+        ensure!(router < routers.len(), "there is no router {router}");
+        self.rules.get_or_insert_with(|| RuleWorkload::start(routers)).start_adding(router)
     }
 
     /// Waits until the rule is acknowledged.
-    pub async fn rule_added(&mut self) -> Result<()> {
-        self.rules.as_mut().context("no rule is being added")?.added().await
+    pub async fn wait_rule_added(&mut self) -> Result<()> {
+        self.rules.as_mut().context("no rule is being added")?.wait_added().await
     }
 
-    /// Begins to suppress many numbers, until their callers are not answered any more.
-    pub async fn burst(&mut self, routers: &[Contact]) -> Result<()> {
-        self.burst.get_or_insert_with(|| Burst::begin(routers)).rise().await
+    /// Starts many concurrent opt-out writers. Each stops at its first failure.
+    pub async fn start_write_burst(&mut self, routers: &[RouterEndpoint]) -> Result<()> {
+        self.burst.get_or_insert_with(|| BurstWorkload::start(routers)).start_writers().await
     }
 
-    /// Suppresses so many numbers of one shard that its filter must grow.
-    pub async fn crowd(&mut self, routers: &[Contact], shards: u32) -> Result<()> {
-        self.crowd.get_or_insert_default().come(routers, shards).await
+    /// Suppresses enough numbers in one shard to make its Bloom filter grow.
+    pub async fn grow_filter(&mut self, routers: &[RouterEndpoint], shards: u32) -> Result<()> {
+        self.filter_growth.get_or_insert_default().run(routers, shards).await
     }
 
-    /// Begins to grant exemptions and to revoke them.
-    pub async fn exempt(&mut self, routers: &[Contact]) -> Result<()> {
-        if self.exempt.is_none() {
-            self.exempt = Some(Exempt::begin(routers).await?);
+    /// Starts granting and revoking exemptions.
+    pub async fn start_exemptions(&mut self, routers: &[RouterEndpoint]) -> Result<()> {
+        if self.exemptions.is_none() {
+            self.exemptions = Some(ExemptionWorkload::start(routers).await?);
         }
         Ok(())
     }
 
-    /// Suppresses numbers, releases them, and suppresses them again.
-    pub async fn suppress_again(&mut self, routers: &[Contact]) -> Result<()> {
-        if self.repeats.is_none() {
-            self.repeats = Some(Repeats::begin(routers)?);
+    /// Suppresses numbers, removes the suppressions, and suppresses the numbers again.
+    pub async fn suppress_again(&mut self, routers: &[RouterEndpoint]) -> Result<()> {
+        if self.retries.is_none() {
+            self.retries = Some(RetryWorkload::start(routers)?);
         }
-        self.repeats.as_mut().context("it was made just now")?.suppress_again().await
+        self.retries.as_mut().context("the workload should be initialized")?.suppress_again().await
     }
 
-    /// Repeats those releases.
-    pub async fn repeat_releases(&mut self) -> Result<()> {
-        self.repeats.as_mut().context("nothing was released")?.repeat().await
+    /// Resends the removal requests of [`Workloads::suppress_again`].
+    pub async fn retry_removals(&mut self) -> Result<()> {
+        self.retries.as_mut().context("there are no removals to retry")?.retry_removals().await
     }
 
-    /// Many callers begin to ask.
-    pub async fn flood(&mut self, callers: Callers, routers: &[Contact]) -> Result<()> {
-        self.flood.get_or_insert_default().rise(routers, callers).await
+    /// Starts a flood of check requests.
+    pub async fn start_flood(&mut self, config: FloodConfig, routers: &[RouterEndpoint]) -> Result<()> {
+        self.flood.get_or_insert_default().start(routers, config).await
     }
 
-    /// They end; what they saw in words.
-    pub async fn ebb(&mut self) -> Result<String> {
-        self.flood.as_mut().context("there is no flood")?.ebb().await
+    /// Stops the flood, and returns a summary of its results.
+    pub async fn stop_flood(&mut self) -> Result<String> {
+        self.flood.as_mut().context("there is no flood")?.stop().await
     }
 
-    /// Ends all workloads; what they found, if there were any.
-    pub async fn end(self) -> Result<Option<Findings>> {
-        let mut found: Option<Findings> = None;
+    /// Stops all workloads. Returns their combined findings, or `None` if none was started.
+    pub async fn finish(self) -> Result<Option<Findings>> {
+        let mut combined: Option<Findings> = None;
         let all = [
-            self.flood.map(Flood::end),
-            self.crowd.map(Crowd::end),
+            self.flood.map(FloodWorkload::finish),
+            self.filter_growth.map(FilterGrowthWorkload::finish),
             match self.burst {
-                Some(burst) => Some(burst.end().await?),
+                Some(burst) => Some(burst.finish().await?),
                 None => None,
             },
-            match self.exempt {
-                Some(exempt) => Some(exempt.end().await?),
+            match self.exemptions {
+                Some(exemptions) => Some(exemptions.finish().await?),
                 None => None,
             },
-            match self.repeats {
-                Some(repeats) => Some(repeats.end().await?),
+            match self.retries {
+                Some(retries) => Some(retries.finish().await?),
                 None => None,
             },
             match self.lists {
-                Some(lists) => Some(lists.end().await?),
+                Some(lists) => Some(lists.finish().await?),
                 None => None,
             },
             match self.rules {
-                Some(rules) => Some(rules.end().await?),
+                Some(rules) => Some(rules.finish().await?),
                 None => None,
             },
         ];
         for findings in all.into_iter().flatten() {
-            let sum = found.get_or_insert_default();
+            let sum = combined.get_or_insert_default();
             sum.checked += findings.checked;
-            sum.broken += findings.broken;
-            sum.told.extend(findings.told);
+            sum.violations += findings.violations;
+            sum.messages.extend(findings.messages);
         }
-        Ok(found)
+        Ok(combined)
     }
 }

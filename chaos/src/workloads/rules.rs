@@ -1,59 +1,64 @@
-//! Rules that are added while something is wrong: once one is acknowledged, no router may clear what it lists.
+//! Adds blocking rules during faults. Once a rule is acknowledged, no router may return CLEAR for a matching number.
 
 use anyhow::{Context, Result, ensure};
 use dnc_client::Client;
 use dnc_core::number::PhoneNumber;
 use dnc_core::tenant::DEFAULT_TENANT;
 use dnc_proto::v1;
-use dnc_tests::cluster::Contact;
+use dnc_tests::cluster::RouterEndpoint;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::watch::{Keeper, Watch};
-use super::{AREAS, Findings, LIMIT, PAUSE};
+use super::monitor::{FalseClearMonitor, Watchlist};
+use super::{AREAS, Findings, OPERATION_TIMEOUT, POLL_INTERVAL};
 
-/// The exchange that rules list, in one area code after the other: none of the workload's.
+/// The exchange that the rules block, each in a different area code. The base workload does not use it.
 const EXCHANGE: &str = "777";
 
-/// The workload.
-pub struct Rules {
-    routers: Vec<Contact>,
-    watch: Watch,
-    added: u16,
-    adding: Option<JoinHandle<Result<()>>>,
+/// Adds rules on request, and monitors that every router enforces them.
+pub struct RuleWorkload {
+    routers: Vec<RouterEndpoint>,
+    monitor: FalseClearMonitor,
+    rule_count: u16,
+    add_task: Option<JoinHandle<Result<()>>>,
 }
 
-// === impl Rules ===
+// === impl RuleWorkload ===
 
-impl Rules {
-    /// Begins to watch every router.
-    pub fn begin(routers: &[Contact]) -> Rules {
-        Rules { routers: routers.to_vec(), watch: Watch::begin(routers, DEFAULT_TENANT), added: 0, adding: None }
+impl RuleWorkload {
+    /// Starts monitoring every router.
+    pub fn start(routers: &[RouterEndpoint]) -> RuleWorkload {
+        RuleWorkload {
+            routers: routers.to_vec(),
+            monitor: FalseClearMonitor::start(routers, DEFAULT_TENANT),
+            rule_count: 0,
+            add_task: None,
+        }
     }
 
-    /// Begins to add a rule through one router; it is tried again until it is acknowledged.
-    pub fn begin_adding(&mut self, through: usize) -> Result<()> {
-        ensure!(self.adding.is_none(), "a rule is being added");
-        let area = AREAS.start + self.added;
+    /// Starts adding a rule through one router, retrying until it is acknowledged.
+    pub fn start_adding(&mut self, router: usize) -> Result<()> {
+        ensure!(self.add_task.is_none(), "a rule is already being added");
+        let area = AREAS.start + self.rule_count;
         ensure!(area < AREAS.end, "there are no more area codes");
-        self.added += 1;
-        let client = Contact::client([&self.routers[through]])?;
-        self.adding = Some(tokio::spawn(add(client, area, self.watch.keeper())));
+        self.rule_count += 1;
+        let client = RouterEndpoint::client([&self.routers[router]])?;
+        self.add_task = Some(tokio::spawn(add_rule(client, area, self.monitor.watchlist())));
         Ok(())
     }
 
     /// Waits until the rule is acknowledged.
-    pub async fn added(&mut self) -> Result<()> {
-        self.adding.take().context("no rule is being added")?.await.context("a task broke down")?
+    pub async fn wait_added(&mut self) -> Result<()> {
+        self.add_task.take().context("no rule is being added")?.await.context("a task panicked")?
     }
 
-    /// Ends, with what was seen.
-    pub async fn end(self) -> Result<Findings> {
-        self.watch.end().await
+    /// Stops the workload and returns its findings.
+    pub async fn finish(self) -> Result<Findings> {
+        self.monitor.finish().await
     }
 }
 
-async fn add(client: Client, area: u16, keeper: Keeper) -> Result<()> {
+async fn add_rule(client: Client, area: u16, watchlist: Watchlist) -> Result<()> {
     let request = v1::AddRuleRequest {
         r#type: "prefix".into(),
         pattern: format!("{area}{EXCHANGE}"),
@@ -61,16 +66,16 @@ async fn add(client: Client, area: u16, keeper: Keeper) -> Result<()> {
         request_id: uuid::Uuid::new_v4().to_string(),
         ..v1::AddRuleRequest::default()
     };
-    let number = PhoneNumber::parse(&format!("{area}{EXCHANGE}0100")).context("a number of the plan")?;
-    let deadline = Instant::now() + LIMIT;
+    let number = PhoneNumber::parse(&format!("{area}{EXCHANGE}0100")).context("parse the rule's test number")?;
+    let deadline = Instant::now() + OPERATION_TIMEOUT;
     loop {
-        match timeout(LIMIT, client.add_rule(request.clone())).await.context("add a rule in time")? {
+        match timeout(OPERATION_TIMEOUT, client.add_rule(request.clone())).await.context("timed out adding a rule")? {
             Ok(_) => break,
-            // Decided, perhaps, but not known everywhere: to repeat it is safe.
-            Err(_) if Instant::now() < deadline => sleep(PAUSE).await,
+            // The rule may be committed but not yet propagated. The request is idempotent.
+            Err(_) if Instant::now() < deadline => sleep(POLL_INTERVAL).await,
             Err(error) => return Err(error).context("add a rule"),
         }
     }
-    keeper.keep(number);
+    watchlist.insert(number);
     Ok(())
 }

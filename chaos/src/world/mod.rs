@@ -1,4 +1,5 @@
-//! The [`Network`] that the cluster lives in, and what is done to it. Start at [`World::new`]; `links` is what can be wrong.
+//! The cluster's isolated [`Network`], with fault injection. Start at [`FaultyNetwork::new`]. `links` describes packet
+//! drops, and `relay` adds delay.
 
 mod links;
 mod relay;
@@ -7,109 +8,117 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use dnc_tests::cluster::{Credentials, Guarded, Network, Place, Places, Victim};
-use dnc_tests::command::{fed, run};
+use dnc_tests::cluster::{AuthenticatedEnv, ClusterEnv, Credentials, Network, Placement, ProcessRef};
+use dnc_tests::command::{run, run_with_input};
 
-pub use self::links::{Harm, Links};
-use self::relay::{Program, Relay};
+pub use self::links::{LinkFault, LinkFaults};
+use self::relay::{Relay, RelayBinary};
 
-/// What is put around a process by others than the network.
+/// Adds launch settings that are unrelated to the network.
 pub trait LaunchWrapper {
-    /// The variables that a process is started with; called before it is, with its data folder.
-    fn dress(&mut self, process: Victim, data: &Path) -> Result<Vec<(String, String)>>;
+    /// Prepares the launch of a process, and returns its extra environment variables.
+    fn prepare(&mut self, process: ProcessRef, data_dir: &Path) -> Result<Vec<(String, String)>>;
 }
 
-/// Namespaces, the bridge, and what is wrong with the links now.
-pub struct World {
-    links: Links,
-    relay: Option<Program>,
+/// The network namespaces, their bridge, and the active link faults.
+pub struct FaultyNetwork {
+    links: LinkFaults,
+    relay_binary: Option<RelayBinary>,
     relays: Vec<Relay>,
     /// Dropped after the relays, which run in it.
     network: Network,
-    dress: Box<dyn LaunchWrapper>,
-    /// None in the clear.
-    guarded: Option<Guarded>,
+    wrapper: Box<dyn LaunchWrapper>,
+    /// `None` if the cluster runs without TLS and API keys.
+    auth: Option<AuthenticatedEnv>,
 }
 
-// === impl World ===
+// === impl FaultyNetwork ===
 
-impl World {
-    /// An empty world: the bridge and the clients' link. An error where namespaces or nftables are not to be had.
-    pub fn new(dress: Box<dyn LaunchWrapper>, secured: bool) -> Result<World> {
-        run("nft", &["--version"]).context("harm a network: this needs nft")?;
-        let guarded = secured.then(Guarded::new).transpose()?;
-        Ok(World { links: Links::default(), relay: None, relays: Vec::new(), network: Network::new()?, dress, guarded })
+impl FaultyNetwork {
+    /// Creates the bridge and the clients' link, with no processes yet. Fails if network namespaces or nftables are
+    /// unavailable.
+    pub fn new(wrapper: Box<dyn LaunchWrapper>, secured: bool) -> Result<FaultyNetwork> {
+        run("nft", &["--version"]).context("network faults require nft")?;
+        let auth = secured.then(AuthenticatedEnv::new).transpose()?;
+        Ok(FaultyNetwork {
+            links: LinkFaults::default(),
+            relay_binary: None,
+            relays: Vec::new(),
+            network: Network::new()?,
+            wrapper,
+            auth,
+        })
     }
 
-    /// Makes the network as `links` say, and makes sure that it is so.
-    pub fn set(&mut self, links: Links) -> Result<()> {
-        let mut touched = self.links.receivers();
-        touched.extend(links.receivers());
-        for receiver in touched {
-            let table = links.table(receiver, |of| self.network.host(of));
+    /// Replaces the link faults, and verifies that the nftables rules are installed.
+    pub fn set_link_faults(&mut self, links: LinkFaults) -> Result<()> {
+        let mut affected = self.links.receivers();
+        affected.extend(links.receivers());
+        for receiver in affected {
+            let table = links.nft_script(receiver, |process| self.network.host(process));
             self.nft(receiver, &["-f", "-"], &table)?;
-            let listed = self.nft(receiver, &["list", "ruleset"], "")?;
-            let rules = links::dropped(&listed).len();
-            let wanted = links.rules_at(receiver);
-            ensure!(rules == wanted, "{rules} rules of {wanted} are in effect at {receiver}");
+            let ruleset = self.nft(receiver, &["list", "ruleset"], "")?;
+            let rules = links::parse_drop_counts(&ruleset).len();
+            let expected = links.rules_at(receiver);
+            ensure!(rules == expected, "{rules} rules of {expected} are in effect at {receiver}");
         }
         self.links = links;
         Ok(())
     }
 
-    /// Whatever a process sends and receives comes later by this much, and by up to `jitter` more.
-    pub fn delay(&mut self, process: Victim, delay: Duration, jitter: Duration) -> Result<()> {
-        if self.relay.is_none() {
-            self.relay = Some(Program::build()?);
+    /// Delays all of a process's incoming and outgoing packets by `delay`, plus up to `jitter`.
+    pub fn delay(&mut self, process: ProcessRef, delay: Duration, jitter: Duration) -> Result<()> {
+        if self.relay_binary.is_none() {
+            self.relay_binary = Some(RelayBinary::build()?);
         }
-        let program = self.relay.as_ref().context("it was built just now")?;
-        self.relays.push(Relay::begin(program, &self.network.hub(), &Network::port(process), delay, jitter)?);
+        let program = self.relay_binary.as_ref().context("the relay should be built")?;
+        self.relays.push(Relay::start(program, &self.network.hub(), &Network::bridge_port(process), delay, jitter)?);
         Ok(())
     }
 
-    /// The network is whole again; how many packets were dropped or came late.
-    pub fn mend(&mut self) -> Result<u64> {
-        ensure!(!self.links.is_whole() || !self.relays.is_empty(), "the network is whole");
-        let mut harmed = self.dropped()?;
-        self.set(Links::default())?;
+    /// Removes all faults, and returns the number of packets that were dropped or delayed.
+    pub fn heal(&mut self) -> Result<u64> {
+        ensure!(!self.links.is_empty() || !self.relays.is_empty(), "there is no network fault to heal");
+        let mut affected = self.dropped_packets()?;
+        self.set_link_faults(LinkFaults::default())?;
         for relay in std::mem::take(&mut self.relays) {
-            harmed += relay.end()?;
+            affected += relay.stop()?;
         }
-        Ok(harmed)
+        Ok(affected)
     }
 
-    /// What is wrong with the network now.
-    pub fn links(&self) -> &Links {
+    /// The active link faults.
+    pub fn link_faults(&self) -> &LinkFaults {
         &self.links
     }
 
-    /// How many packets were dropped since the network was set.
-    fn dropped(&self) -> Result<u64> {
+    /// Returns the number of packets dropped since the faults were last set.
+    fn dropped_packets(&self) -> Result<u64> {
         let mut dropped = 0;
         for receiver in self.links.receivers() {
-            dropped += links::dropped(&self.nft(receiver, &["list", "ruleset"], "")?).iter().sum::<u64>();
+            dropped += links::parse_drop_counts(&self.nft(receiver, &["list", "ruleset"], "")?).iter().sum::<u64>();
         }
         Ok(dropped)
     }
 
-    fn nft(&self, at: Victim, arguments: &[&str], input: &str) -> Result<String> {
-        let namespace = self.network.namespace(at);
-        let words: Vec<&str> = ["netns", "exec", &namespace, "nft"].iter().chain(arguments).copied().collect();
-        fed("ip", &words, input)
+    fn nft(&self, process: ProcessRef, arguments: &[&str], input: &str) -> Result<String> {
+        let namespace = self.network.namespace(process);
+        let ip_args: Vec<&str> = ["netns", "exec", &namespace, "nft"].iter().chain(arguments).copied().collect();
+        run_with_input("ip", &ip_args, input)
     }
 }
 
-impl Places for World {
-    fn place(&mut self, process: Victim, data: &Path) -> Result<Place> {
-        let mut place = self.network.place(process, data)?;
-        place.around.variables.extend(self.dress.dress(process, data)?);
-        match &mut self.guarded {
-            Some(guarded) => guarded.secure(process, data, place),
-            None => Ok(place),
+impl ClusterEnv for FaultyNetwork {
+    fn place(&mut self, process: ProcessRef, data_dir: &Path) -> Result<Placement> {
+        let mut placement = self.network.place(process, data_dir)?;
+        placement.options.env_vars.extend(self.wrapper.prepare(process, data_dir)?);
+        match &mut self.auth {
+            Some(auth) => auth.secure(process, data_dir, placement),
+            None => Ok(placement),
         }
     }
 
     fn credentials(&self) -> Option<Credentials> {
-        self.guarded.as_ref()?.credentials()
+        self.auth.as_ref()?.credentials()
     }
 }

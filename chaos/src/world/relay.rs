@@ -1,6 +1,6 @@
-//! Delay: a small program (`relay.c`) between the bridge and a process's link, which hands every packet on later.
+//! Network delay, added by a small program (`relay.c`) that forwards packets between the bridge and a process's link.
 //!
-//! The kernel's own means for this (netem, nfqueue) are not everywhere. The program is built when it is first needed.
+//! The kernel's own mechanisms (netem, nfqueue) are not available everywhere. The program is compiled on first use.
 
 use std::io::Read;
 use std::path::Path;
@@ -13,27 +13,28 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tempfile::TempDir;
 
-/// The program.
-pub struct Program(TempDir);
+/// The compiled relay, in a temporary directory.
+pub struct RelayBinary(TempDir);
 
-/// One relay; its process's link is on the bridge again when it is dropped.
+/// A running relay. Dropping it reattaches the process's link directly to the bridge.
 pub struct Relay {
     child: Child,
     hub: String,
     port: String,
 }
 
-// === impl Program ===
+// === impl RelayBinary ===
 
-impl Program {
-    /// Builds it.
-    pub fn build() -> Result<Program> {
-        let folder = tempfile::Builder::new().prefix("dnc-chaos-").tempdir().context("make a folder for the relay")?;
-        let source = folder.path().join("relay.c");
+impl RelayBinary {
+    /// Compiles `relay.c`.
+    pub fn build() -> Result<RelayBinary> {
+        let dir =
+            tempfile::Builder::new().prefix("dnc-chaos-").tempdir().context("create a directory for the relay")?;
+        let source = dir.path().join("relay.c");
         std::fs::write(&source, include_str!("relay.c")).context("write the relay's source")?;
-        let [source, binary] = [source, folder.path().join("relay")].map(|path| path.display().to_string());
+        let [source, binary] = [source, dir.path().join("relay")].map(|path| path.display().to_string());
         run("cc", &["-O2", "-Wall", "-Werror", "-o", &binary, &source]).context("build the relay")?;
-        Ok(Program(folder))
+        Ok(RelayBinary(dir))
     }
 
     fn path(&self) -> std::path::PathBuf {
@@ -44,8 +45,8 @@ impl Program {
 // === impl Relay ===
 
 impl Relay {
-    /// Puts one between the bridge of a hub and a port of it.
-    pub fn begin(program: &Program, hub: &str, port: &str, delay: Duration, jitter: Duration) -> Result<Relay> {
+    /// Inserts a relay between `port` and the bridge in the network namespace `hub`.
+    pub fn start(program: &RelayBinary, hub: &str, port: &str, delay: Duration, jitter: Duration) -> Result<Relay> {
         let (inner, outer) = (format!("{port}i"), format!("{port}o"));
         run("ip", &["-n", hub, "link", "add", "name", &inner, "type", "veth", "peer", "name", &outer])?;
         run("ip", &["-n", hub, "link", "set", &inner, "up"])?;
@@ -56,17 +57,17 @@ impl Relay {
         Ok(relay)
     }
 
-    /// Ends it; how many packets came late.
-    pub fn end(mut self) -> Result<u64> {
-        if let Some(status) = self.child.try_wait().context("look at the relay")? {
-            bail!("the relay of {} ended by itself with {status}", self.port);
+    /// Stops the relay, and returns the number of packets that it delayed.
+    pub fn stop(mut self) -> Result<u64> {
+        if let Some(status) = self.child.try_wait().context("poll the relay")? {
+            bail!("the relay of {} exited unexpectedly with {status}", self.port);
         }
-        let pid = Pid::from_raw(i32::try_from(self.child.id()).context("a process id fits")?);
-        kill(pid, Signal::SIGTERM).context("end a relay")?;
-        let mut said = String::new();
-        let stdout = self.child.stdout.as_mut().context("its output is a pipe")?;
-        stdout.read_to_string(&mut said).context("hear what a relay says")?;
-        said.trim().parse().context("a relay says how many packets it handed on")
+        let pid = Pid::from_raw(i32::try_from(self.child.id()).context("process ID out of range")?);
+        kill(pid, Signal::SIGTERM).context("stop the relay")?;
+        let mut output = String::new();
+        let stdout = self.child.stdout.as_mut().context("the relay's stdout is not piped")?;
+        stdout.read_to_string(&mut output).context("read the relay's output")?;
+        output.trim().parse().context("parse the relay's packet count")
     }
 }
 
@@ -74,18 +75,18 @@ impl Drop for Relay {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
-        // The other end goes with it.
+        // Deleting one end of a veth pair also deletes the other.
         let _ = run("ip", &["-n", &self.hub, "link", "del", &format!("{}i", self.port)]);
         let _ = run("ip", &["-n", &self.hub, "link", "set", &self.port, "master", "bridge"]);
     }
 }
 
-fn spawn(program: &Path, hub: &str, links: &[&str; 2], times: [Duration; 2]) -> Result<Child> {
+fn spawn(program: &Path, hub: &str, links: &[&str; 2], delay_and_jitter: [Duration; 2]) -> Result<Child> {
     Command::new("ip")
         .args(["netns", "exec", hub])
         .arg(program)
         .args(links)
-        .args(times.map(|time| time.as_micros().to_string()))
+        .args(delay_and_jitter.map(|time| time.as_micros().to_string()))
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .spawn()

@@ -5,14 +5,14 @@ use dnc_proto::v1::{BadLine, Objection};
 
 const ADVICE: AdviceTable = AdviceTable(include_str!("advice.tsv"));
 
-/// A message with its advice.
-pub fn text(diagnostic: &Diagnostic) -> String {
+/// Renders a diagnostic's message, followed by its advice.
+pub fn render(diagnostic: &Diagnostic) -> String {
     ADVICE.render(diagnostic)
 }
 
-/// A rejected line of a list.
+/// Describes a rejected line of a list file, with advice.
 pub fn bad_line(bad: &BadLine) -> String {
-    text(&Reason::new(&bad.reason).message(format!("bad line: {}:{}: {}", bad.file, bad.line, bad.error)))
+    render(&Reason::new(&bad.reason).message(format!("bad line: {}:{}: {}", bad.file, bad.line, bad.error)))
 }
 
 /// The alternative to forcing a list that would remove too many numbers.
@@ -23,15 +23,15 @@ pub fn instead_of_force(objections: &[Objection]) -> Option<&'static str> {
         .then_some("to add to a partner, litigation or wireless list instead of replacing it, use dnc import --add")
 }
 
-/// The notes of a response, from its `diagnostics` and `notes`.
+/// Renders the notes of a response, from its `diagnostics` and `notes` fields.
 pub fn notes(diagnostics: &[Diagnostic], notes: &[String]) -> Vec<String> {
-    dnc_diagnostic::received(diagnostics, notes).iter().map(text).collect()
+    dnc_diagnostic::received(diagnostics, notes).iter().map(render).collect()
 }
 
-/// An error with its causes and its advice.
+/// Renders an error with its causes and advice.
 pub fn error(error: &anyhow::Error) -> String {
     match error.chain().find_map(reason) {
-        Some(reason) => text(&reason.message(format!("{error:#}"))),
+        Some(reason) => render(&reason.message(format!("{error:#}"))),
         None => format!("{error:#}"),
     }
 }
@@ -56,15 +56,15 @@ mod tests {
     fn local_and_remote_errors_name_the_flag_once() {
         let local = dnc_files::ListFileError::ChangeTime { file: "a".into() };
         let remote =
-            |code| crate::explain(with_reason(&Status::new(code, "no date"), reason!("list_date_missing")).into());
-        for why in [local.into(), remote(Code::InvalidArgument), remote(Code::Unavailable)] {
-            let text = error(&why.context("import failed"));
+            |code| crate::user_error(with_reason(&Status::new(code, "no date"), reason!("list_date_missing")).into());
+        for cause in [local.into(), remote(Code::InvalidArgument), remote(Code::Unavailable)] {
+            let text = error(&cause.context("import failed"));
             assert_eq!(text.matches("--list-date").count(), 1, "{text}");
         }
     }
 
     #[test]
-    fn the_notes_of_a_router_without_codes_are_still_shown() {
+    fn notes_without_diagnostic_codes_are_still_shown() {
         assert_eq!(notes(&[], &["the list may be incomplete".into()]), ["the list may be incomplete"]);
     }
 }

@@ -10,7 +10,7 @@ pub const CONNECTION: &str = "Connection";
 
 /// The connection and output flags of every client command.
 #[derive(clap::Args, Clone)]
-pub struct Caller {
+pub struct ClientArgs {
     /// gRPC URLs of the routers, tried in order. Default: those of the current context, or http://127.0.0.1:7400.
     #[arg(long, value_name = "URL", env = "DNC_ROUTER", value_delimiter = ',', help_heading = CONNECTION)]
     pub router: Vec<String>,
@@ -28,7 +28,7 @@ pub struct Caller {
     pub key_file: Option<PathBuf>,
     /// Connection timeout in seconds. Raise it to wait out a router restart.
     #[arg(long, visible_alias = "connect-timeout", value_name = "SECONDS", env = "DNC_CONNECT_LIMIT")]
-    #[arg(default_value = "1.5", value_parser = seconds, help_heading = CONNECTION)]
+    #[arg(default_value = "1.5", value_parser = parse_seconds, help_heading = CONNECTION)]
     pub connect_limit: Duration,
     /// Output format.
     #[arg(short, long, value_enum, default_value_t = Output::Text, display_order = 900)]
@@ -36,16 +36,16 @@ pub struct Caller {
 }
 
 /// Parses a date flag.
-pub fn date(text: &str) -> Result<jiff::civil::Date, &'static str> {
+pub fn parse_date(text: &str) -> Result<jiff::civil::Date, &'static str> {
     text.parse().map_err(|_| "expected a date as YYYY-MM-DD")
 }
 
-fn seconds(text: &str) -> Result<Duration, &'static str> {
+fn parse_seconds(text: &str) -> Result<Duration, &'static str> {
     let seconds = text.parse().ok().filter(|seconds| (0.1..=3_600.0).contains(seconds));
     seconds.map(Duration::from_secs_f64).ok_or("expected seconds, from 0.1 to 3600")
 }
 
-/// How to print.
+/// The output format.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Output {
     /// Human-readable text.

@@ -1,4 +1,4 @@
-//! `dnc backup`: all that a cluster holds, to a folder or a bucket, and back into a new one.
+//! `dnc backup`: backs up a cluster to a directory or bucket, and restores it into a new cluster.
 
 use std::process::ExitCode;
 
@@ -10,8 +10,8 @@ use dnc_proto::v1::{
 };
 use indicatif::{ProgressBar, ProgressStyle};
 
-use super::{client, explain, plain};
-use crate::args::{Caller, Output};
+use super::{connect, sanitize, user_error};
+use crate::args::{ClientArgs, Output};
 use crate::output;
 
 #[derive(Subcommand)]
@@ -19,25 +19,25 @@ pub enum Command {
     /// Create a backup while the cluster keeps serving. It contains everything acknowledged before it started.
     Create {
         #[command(flatten)]
-        at: Place,
+        location: LocationArg,
         #[command(flatten)]
-        caller: Caller,
+        client_args: ClientArgs,
     },
     /// List the backups in a location, newest first, including incomplete ones.
     List {
         #[command(flatten)]
-        at: Place,
+        location: LocationArg,
         #[command(flatten)]
-        caller: Caller,
+        client_args: ClientArgs,
     },
     /// Read a backup and verify its checksums.
     Verify {
         #[command(flatten)]
-        at: Place,
+        location: LocationArg,
         /// Backup name, as shown by `dnc backup list`.
         name: String,
         #[command(flatten)]
-        caller: Caller,
+        client_args: ClientArgs,
     },
     /// Restore a lost cluster into a new one with any number of shards and nodes. Usually, add --latest.
     ///
@@ -46,7 +46,7 @@ pub enum Command {
     /// you run `dnc backup confirm`.
     Restore {
         #[command(flatten)]
-        at: Place,
+        location: LocationArg,
         /// Backup name, as shown by `dnc backup list`. With --latest or --until, the default is the newest suitable one.
         #[arg(required_unless_present_any = ["latest", "until"])]
         name: Option<String>,
@@ -71,58 +71,68 @@ pub enum Command {
         #[arg(long)]
         confirm: bool,
         #[command(flatten)]
-        caller: Caller,
+        client_args: ClientArgs,
     },
     /// Confirm that all changes since the restored backup have been re-entered, so that numbers can be CLEAR.
     ///
     /// They include opt-outs, revoked exemptions, list loads, added litigators, rules, settings, legal holds and erasures.
     Confirm {
         #[command(flatten)]
-        caller: Caller,
+        client_args: ClientArgs,
     },
     /// Give up the data of the cluster that this one replaces, so that numbers can be CLEAR without a restore.
     ///
     /// That cluster's opt-outs no longer apply: people who asked not to be called become CLEAR.
     StartFresh {
         #[command(flatten)]
-        caller: Caller,
+        client_args: ClientArgs,
     },
 }
 
 #[derive(clap::Args)]
-pub struct Place {
+pub struct LocationArg {
     /// Backup location: file:///directory on the router's machine, or s3://bucket/path with the credentials in the
     /// router's environment.
     #[arg(value_name = "LOCATION")]
     place: String,
 }
 
-/// Does what was asked.
-pub fn run(asked: Command) -> crate::Run {
+/// Runs the subcommand.
+pub fn run(request: Command) -> crate::CommandFuture {
     Box::pin(async move {
-        let bar = Bar::default();
-        match asked {
-            Command::Create { at: Place { place }, caller } => {
-                let done = client(&caller)?.create_backup(CreateBackupRequest { place }, |now| bar.show(&now)).await;
+        let bar = BackupProgressBar::default();
+        match request {
+            Command::Create { location: LocationArg { place: location }, client_args } => {
+                let result = connect(&client_args)?
+                    .create_backup(CreateBackupRequest { place: location }, |progress| bar.update(&progress))
+                    .await;
                 bar.finish();
-                print(&done.map_err(explain).context("failed to create the backup")?, "complete", caller.output)?;
+                print_result(
+                    &result.map_err(user_error).context("failed to create the backup")?,
+                    "complete",
+                    client_args.output,
+                )?;
             }
-            Command::List { at: Place { place }, caller } => {
-                let listed = client(&caller)?.list_backups(ListBackupsRequest { place }).await;
-                let listed = listed.map_err(explain).context("failed to list the backups")?;
-                match caller.output {
-                    Output::Json | Output::Jsonl => output::list(caller.output, &listed, &listed.backups)?,
-                    Output::Text => table(&listed)?,
+            Command::List { location: LocationArg { place: location }, client_args } => {
+                let response = connect(&client_args)?.list_backups(ListBackupsRequest { place: location }).await;
+                let response = response.map_err(user_error).context("failed to list the backups")?;
+                match client_args.output {
+                    Output::Json | Output::Jsonl => output::list(client_args.output, &response, &response.backups)?,
+                    Output::Text => print_table(&response)?,
                 }
             }
-            Command::Verify { at: Place { place }, name, caller } => {
-                let asked = VerifyBackupRequest { place, name };
-                let done = client(&caller)?.verify_backup(asked, |now| bar.show(&now)).await;
+            Command::Verify { location: LocationArg { place: location }, name, client_args } => {
+                let request = VerifyBackupRequest { place: location, name };
+                let result = connect(&client_args)?.verify_backup(request, |progress| bar.update(&progress)).await;
                 bar.finish();
-                print(&done.map_err(explain).context("failed to verify the backup")?, "intact", caller.output)?;
+                print_result(
+                    &result.map_err(user_error).context("failed to verify the backup")?,
+                    "intact",
+                    client_args.output,
+                )?;
             }
             Command::Restore {
-                at: Place { place },
+                location: LocationArg { place: location },
                 name,
                 latest,
                 until,
@@ -130,11 +140,11 @@ pub fn run(asked: Command) -> crate::Run {
                 with_keys,
                 enforce_rollouts,
                 confirm,
-                caller,
+                client_args,
             } => {
                 let [name, until, cluster_id] = [name, until, cluster].map(Option::unwrap_or_default);
-                let asked = RestoreBackupRequest {
-                    place,
+                let request = RestoreBackupRequest {
+                    place: location,
                     name,
                     confirm,
                     latest,
@@ -143,39 +153,40 @@ pub fn run(asked: Command) -> crate::Run {
                     with_keys,
                     enforce_rollouts,
                 };
-                let done = client(&caller)?.restore_backup(asked, |now| bar.show(&now)).await;
+                let result = connect(&client_args)?.restore_backup(request, |progress| bar.update(&progress)).await;
                 bar.finish();
-                print(
-                    &done.map_err(explain).context(
+                print_result(
+                    &result.map_err(user_error).context(
                         "failed to restore the backup (if the restore was interrupted, run the same command again)",
                     )?,
                     "restored",
-                    caller.output,
+                    client_args.output,
                 )?;
             }
-            Command::StartFresh { caller } => {
-                let done = client(&caller)?.start_fresh().await.map_err(explain).context("failed to start fresh")?;
-                match (caller.output, done.cluster_ids.join(", ")) {
-                    (Output::Json | Output::Jsonl, _) => output::json(&done)?,
-                    (Output::Text, none) if none.is_empty() => {
+            Command::StartFresh { client_args } => {
+                let result =
+                    connect(&client_args)?.start_fresh().await.map_err(user_error).context("failed to start fresh")?;
+                match (client_args.output, result.cluster_ids.join(", ")) {
+                    (Output::Json | Output::Jsonl, _) => output::json(&result)?,
+                    (Output::Text, ids) if ids.is_empty() => {
                         output::line("this cluster awaits no restore; nothing was changed")?
                     }
-                    (Output::Text, others) => output::line(format_args!(
-                        "started fresh: the opt-outs of cluster {others} do not apply here. If audit.place is that cluster's \
+                    (Output::Text, ids) => output::line(format_args!(
+                        "started fresh: the opt-outs of cluster {ids} do not apply here. If audit.place is that cluster's \
                      archive, set audit.take_over to its ID, or use another location"
                     ))?,
                 }
             }
-            Command::Confirm { caller } => {
-                let done = client(&caller)?
+            Command::Confirm { client_args } => {
+                let result = connect(&client_args)?
                     .confirm_restore()
                     .await
-                    .map_err(explain)
+                    .map_err(user_error)
                     .context("failed to confirm the restore")?;
-                match caller.output {
-                    Output::Json | Output::Jsonl => output::json(&done)?,
+                match client_args.output {
+                    Output::Json | Output::Jsonl => output::json(&result)?,
                     Output::Text => {
-                        output::line(format_args!("numbers can be CLEAR again as of revision {}", done.revision))?
+                        output::line(format_args!("numbers can be CLEAR again as of revision {}", result.revision))?
                     }
                 }
             }
@@ -184,11 +195,11 @@ pub fn run(asked: Command) -> crate::Run {
     })
 }
 
-fn print(done: &BackupResult, what: &str, how: Output) -> Result<()> {
-    if how != Output::Text {
-        return output::json(done);
+fn print_result(result: &BackupResult, status: &str, format: Output) -> Result<()> {
+    if format != Output::Text {
+        return output::json(result);
     }
-    let backup = done.backup.clone().unwrap_or_default();
+    let backup = result.backup.clone().unwrap_or_default();
     let rows: Vec<Vec<String>> = backup
         .files
         .iter()
@@ -198,41 +209,43 @@ fn print(done: &BackupResult, what: &str, how: Output) -> Result<()> {
         })
         .collect();
     output::table(&["FILE", "ENTRIES", "NUMBERS", "BYTES"], &rows)?;
-    let Backup { name, revision, began_at, .. } = &backup;
+    let Backup { name, revision, began_at: started_at, .. } = &backup;
     let bytes = output::thousands(backup.bytes);
-    output::line(format_args!("{name} is {what}: {bytes} bytes, revision {revision}, started at {began_at}"))?;
-    if done.restored_at_revision > 0 {
-        restored(done).into_iter().try_for_each(output::line)?;
+    output::line(format_args!("{name} is {status}: {bytes} bytes, revision {revision}, started at {started_at}"))?;
+    if result.restored_at_revision > 0 {
+        restore_summary(result).into_iter().try_for_each(output::line)?;
     }
     Ok(())
 }
 
-/// What a restore has brought back, and what it has not.
-fn restored(done: &BackupResult) -> Vec<String> {
-    // A router of an earlier release does not say.
-    let began_at = done.backup.as_ref().map_or("", |backup| &backup.began_at);
-    let through = if done.complete_through.is_empty() { began_at } else { &done.complete_through };
+/// Describes what a restore recovered and what may be missing.
+fn restore_summary(result: &BackupResult) -> Vec<String> {
+    // Routers of earlier releases do not set `complete_through`.
+    let started_at = result.backup.as_ref().map_or("", |backup| &backup.began_at);
+    let through = if result.complete_through.is_empty() { started_at } else { &result.complete_through };
     let mut lines = Vec::new();
-    if done.replayed_changes > 0 {
-        lines
-            .push(format!("changes of opt-outs and exemptions replayed: {}", output::thousands(done.replayed_changes)));
+    if result.replayed_changes > 0 {
+        lines.push(format!(
+            "changes of opt-outs and exemptions replayed: {}",
+            output::thousands(result.replayed_changes)
+        ));
     }
-    if done.restored_keys > 0 {
-        lines.push(format!("API keys restored: {}", output::thousands(done.restored_keys)));
+    if result.restored_keys > 0 {
+        lines.push(format!("API keys restored: {}", output::thousands(result.restored_keys)));
     }
-    lines.push(format!("checks use the restored data as of revision {}", done.restored_at_revision));
-    if !done.later_changes_through.is_empty() {
+    lines.push(format!("checks use the restored data as of revision {}", result.restored_at_revision));
+    if !result.later_changes_through.is_empty() {
         lines.push(format!(
             "the change log has later changes, up to {}, that were NOT restored; to restore them, run this command now \
              with --latest",
-            done.later_changes_through
+            result.later_changes_through
         ));
     }
     lines.extend(
-        crate::advice::notes(&done.diagnostics, &done.notes).iter().map(|note| format!("note: {}", plain(note))),
+        crate::advice::notes(&result.diagnostics, &result.notes).iter().map(|note| format!("note: {}", sanitize(note))),
     );
     lines.push(format!("may be missing: changes from {through} until the old cluster stopped"));
-    if done.unconfirmed {
+    if result.unconfirmed {
         lines.push(
             "unlisted numbers are UNKNOWN. Re-enter what changed in that window:\n  \
              - opt-outs, removals, and granted or revoked exemptions\n  \
@@ -247,52 +260,52 @@ fn restored(done: &BackupResult) -> Vec<String> {
     lines
 }
 
-fn table(BackupList { backups, change_logs }: &BackupList) -> Result<()> {
+fn print_table(BackupList { backups, change_logs }: &BackupList) -> Result<()> {
     let row = |backup: &Backup| {
         let complete = backup.state == "complete";
         let if_complete = |text: String| if complete { text } else { "-".into() };
         vec![
-            plain(&backup.name),
-            plain(&backup.state),
-            plain(&backup.began_at),
+            sanitize(&backup.name),
+            sanitize(&backup.state),
+            sanitize(&backup.began_at),
             if_complete(backup.revision.to_string()),
             if_complete(backup.shards.to_string()),
             if_complete(output::thousands(backup.bytes)),
-            plain(&backup.cluster_id),
-            plain(&backup.problem),
+            sanitize(&backup.cluster_id),
+            sanitize(&backup.problem),
         ]
     };
     let rows: Vec<_> = backups.iter().map(row).collect();
     output::table(&["NAME", "STATE", "STARTED", "REVISION", "SHARDS", "BYTES", "CLUSTER", "PROBLEM"], &rows)?;
     change_logs.iter().try_for_each(|log| {
-        let (cluster, through) = (plain(&log.cluster_id), plain(&log.complete_through));
+        let (cluster, through) = (sanitize(&log.cluster_id), sanitize(&log.complete_through));
         output::line(format_args!("the change log of cluster {cluster} was written through {through}"))
     })
 }
 
-/// How far it is, on stderr while that is a terminal.
-pub struct Bar(ProgressBar);
+/// A progress bar on stderr, drawn only if stderr is a terminal.
+pub struct BackupProgressBar(ProgressBar);
 
-// === impl Bar ===
+// === impl BackupProgressBar ===
 
-impl Default for Bar {
+impl Default for BackupProgressBar {
     fn default() -> Self {
         let bar = ProgressBar::no_length();
-        let style = ProgressStyle::with_template("{bytes}  {bytes_per_sec}  {msg}").expect("the template is right");
+        let style = ProgressStyle::with_template("{bytes}  {bytes_per_sec}  {msg}").expect("the template is valid");
         bar.set_style(style);
         Self(bar)
     }
 }
 
-impl Bar {
+impl BackupProgressBar {
     /// Shows the latest progress event.
-    pub fn show(&self, now: &BackupProgress) {
-        let entries = output::thousands(now.entries);
-        self.0.set_message(format!("{} {}: {entries} entries", now.step, plain(&now.file)));
-        if now.total_bytes > 0 {
-            self.0.set_length(now.total_bytes);
+    pub fn update(&self, progress: &BackupProgress) {
+        let entries = output::thousands(progress.entries);
+        self.0.set_message(format!("{} {}: {entries} entries", progress.step, sanitize(&progress.file)));
+        if progress.total_bytes > 0 {
+            self.0.set_length(progress.total_bytes);
         }
-        self.0.set_position(now.bytes);
+        self.0.set_position(progress.bytes);
     }
 
     /// Removes the bar.

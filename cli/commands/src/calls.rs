@@ -1,4 +1,4 @@
-//! `dnc calls`: a dialer's call log, and the violations among its calls.
+//! `dnc calls`: imports a dialer's call log, and lists the violations among its calls.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -9,15 +9,15 @@ use dnc_files::{ColumnMapping, Options};
 use dnc_proto::v1::{ExportViolationsRequest, ListViolationsRequest, Violation};
 
 use super::audit::omissions::Omissions;
-use super::encryption::{Encryption, refuse_encrypted};
-use super::report::Period;
-use super::suppress::parts::PATIENCE;
-use super::suppress::{IN_PART, lines};
-use super::{client, explain, plain, rejects};
-use crate::args::{Caller, Output};
+use super::encryption::{EncryptionArgs, reject_encrypted};
+use super::report::PeriodArgs;
+use super::suppress::upload::BATCH_RETRY_TIMEOUT;
+use super::suppress::{EXIT_PARTIAL, lines};
+use super::{connect, rejects, sanitize, user_error};
+use crate::args::{ClientArgs, Output};
 use crate::output::{self, thousands};
 
-/// The most bytes of a `--rejects` file, which is kept in memory.
+/// Limits the size of the `--rejects` file, which is built in memory.
 const MAX_REJECT_BYTES: usize = 256 << 20;
 
 /// Arguments of `dnc calls`.
@@ -33,13 +33,13 @@ enum Command {
     ///
     /// Import soon after the calls: a call cannot be determined once the list versions of its time are deleted. Importing
     /// a file again counts no call twice. Exit codes: 0 on success, 1 if some rows were rejected, 2 on failure.
-    Import(Import),
+    Import(ImportArgs),
     /// List the violations of a period, oldest first, or export all of them as CSV.
-    Violations(Violations),
+    Violations(ViolationsArgs),
 }
 
 #[derive(clap::Args)]
-struct Import {
+struct ImportArgs {
     /// Call log (CSV, .xlsx, JSON, or one of these compressed) with the called number and the time of each call.
     file: PathBuf,
     /// Time zone of the times that name none, such as America/Chicago. Required if the file has such times.
@@ -61,15 +61,15 @@ struct Import {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
 #[derive(clap::Args)]
-struct Violations {
+struct ViolationsArgs {
     /// Write all of them to this CSV file, or to standard output with `-`.
     file: Option<PathBuf>,
     #[command(flatten)]
-    period: Period,
+    period: PeriodArgs,
     /// List the calls that cannot be determined, instead of the violations.
     #[arg(long)]
     undetermined: bool,
@@ -86,32 +86,33 @@ struct Violations {
     #[arg(long)]
     strict: bool,
     #[command(flatten)]
-    encryption: Encryption,
+    encryption: EncryptionArgs,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
 /// Runs the subcommand.
-pub fn run(asked: CallsArgs) -> crate::Run {
+pub fn run(args: CallsArgs) -> crate::CommandFuture {
     Box::pin(async move {
-        match asked.command {
-            Command::Import(asked) => asked.run().await,
-            Command::Violations(asked) => asked.run().await.map(|()| ExitCode::SUCCESS),
+        match args.command {
+            Command::Import(args) => args.run().await,
+            Command::Violations(args) => args.run().await.map(|()| ExitCode::SUCCESS),
         }
     })
 }
 
-impl Import {
+impl ImportArgs {
     async fn run(self) -> Result<ExitCode> {
-        refuse_encrypted(&self.file)?;
+        reject_encrypted(&self.file)?;
         if let Some(path) = &self.rejects {
             rejects::prepare(path, std::slice::from_ref(&self.file))?;
         }
-        let (client, (name, content)) = (client(&self.caller)?.with_patience(PATIENCE), lines::open(&self.file)?);
+        let (client, (name, content)) =
+            (connect(&self.client_args)?.with_patience(BATCH_RETRY_TIMEOUT), lines::open(&self.file)?);
         let log = CallLog {
             name,
             content,
-            reading: Options { default_country: self.default_country, ..Options::default() },
+            read_options: Options { default_country: self.default_country, ..Options::default() },
             time_zone: self.time_zone.unwrap_or_default(),
             mappings: self.column,
             defaults: self.set,
@@ -119,7 +120,7 @@ impl Import {
             max_reject_bytes: if self.rejects.is_some() { MAX_REJECT_BYTES } else { 0 },
         };
         let send = |calls| async {
-            let sent = client.report_calls(calls).await.map_err(explain);
+            let sent = client.report_calls(calls).await.map_err(user_error);
             sent.context("the import did not finish; run the same command again (no call counts twice)")
         };
         let mut result = log.import(send).await?;
@@ -128,18 +129,19 @@ impl Import {
             std::io::Write::write_all(&mut rejects::create(&path)?, rows.as_bytes())
                 .with_context(|| format!("cannot write {}", path.display()))?;
         }
-        let code = ExitCode::from(if result.rejected > 0 { IN_PART } else { 0 });
-        if self.caller.output != Output::Text {
+        let code = ExitCode::from(if result.rejected > 0 { EXIT_PARTIAL } else { 0 });
+        if self.client_args.output != Output::Text {
             return output::json(&result).map(|()| code);
         }
-        let columns: Vec<String> = result.columns.iter().map(|it| format!("{} = {}", it.name, it.meaning)).collect();
-        output::note(format_args!("read as: {}", plain(&columns.join("; "))));
+        let columns: Vec<String> =
+            result.columns.iter().map(|item| format!("{} = {}", item.name, item.meaning)).collect();
+        output::note(format_args!("read as: {}", sanitize(&columns.join("; "))));
         crate::advice::notes(&result.diagnostics, &result.notes).iter().for_each(output::note);
-        result.lines.iter().try_for_each(|it| output::line(format_args!("line {}: {}", it.line, it.error)))?;
-        let (count, done) =
+        result.lines.iter().try_for_each(|item| output::line(format_args!("line {}: {}", item.line, item.error)))?;
+        let (count, action) =
             if self.dry_run { (result.valid, "that would be recorded") } else { (result.applied, "recorded") };
         output::line(format_args!(
-            "calls {done}: {}; rows rejected: {}",
+            "calls {action}: {}; rows rejected: {}",
             thousands(count),
             thousands(result.rejected)
         ))?;
@@ -147,18 +149,23 @@ impl Import {
     }
 }
 
-impl Violations {
+impl ViolationsArgs {
     async fn run(self) -> Result<()> {
         let ((start_date, end_date), undetermined, policy_warnings) =
             (self.period.dates()?, self.undetermined, self.policy_warnings);
-        let (client, omissions) = (client(&self.caller)?, Omissions::default());
+        let (client, omissions) = (connect(&self.client_args)?, Omissions::default());
         if let Some(file) = self.file {
-            let pieces = client
+            let stream = client
                 .export_violations(ExportViolationsRequest { start_date, end_date, undetermined, policy_warnings })
                 .await;
-            let pieces = pieces.map_err(explain).context("failed to export the violations")?;
+            let stream = stream.map_err(user_error).context("failed to export the violations")?;
             return omissions
-                .receive(pieces, self.strict, || self.encryption.create(Some(file)), self.caller.output)
+                .write_export(
+                    stream,
+                    self.strict,
+                    || self.encryption.create_writer(Some(file)),
+                    self.client_args.output,
+                )
                 .await;
         }
         let mut request = ListViolationsRequest {
@@ -169,31 +176,31 @@ impl Violations {
             limit: self.limit,
             cursor: self.cursor,
         };
-        let mut found = Vec::new();
+        let mut violations = Vec::new();
         loop {
             let page = client
                 .list_violations(request.clone())
                 .await
-                .map_err(explain)
+                .map_err(user_error)
                 .context("failed to list the violations")?;
             page.omissions.into_iter().for_each(|omission| omissions.add(omission));
             (request.cursor, request.limit) = (page.cursor, request.limit.saturating_sub(page.violations.len() as u32));
-            found.extend(page.violations);
+            violations.extend(page.violations);
             if request.cursor.is_empty() || request.limit == 0 {
                 break;
             }
         }
         let (cursor, omissions) =
             (Some(request.cursor).filter(|next| !next.is_empty()), omissions.finish(self.strict)?);
-        match self.caller.output {
-            Output::Text => table(&found),
-            how => output::list(
-                how,
-                &serde_json::json!({ "violations": found, "cursor": cursor, "omissions": omissions }),
-                &found,
+        match self.client_args.output {
+            Output::Text => print_table(&violations),
+            format => output::list(
+                format,
+                &serde_json::json!({ "violations": violations, "cursor": cursor, "omissions": omissions }),
+                &violations,
             ),
         }?;
-        if let Some(cursor) = cursor.filter(|_| self.caller.output != Output::Json) {
+        if let Some(cursor) = cursor.filter(|_| self.client_args.output != Output::Json) {
             output::note(format_args!(
                 "there may be more; continue with --cursor {cursor}, or name a file to export all"
             ));
@@ -202,25 +209,25 @@ impl Violations {
     }
 }
 
-fn table(violations: &[Violation]) -> Result<()> {
+fn print_table(violations: &[Violation]) -> Result<()> {
     if violations.is_empty() {
         return output::line("none");
     }
-    let row = |it: &Violation| {
-        let verdict = format!("{} {}", it.verdict, it.reasons.join(", "));
+    let row = |violation: &Violation| {
+        let verdict = format!("{} {}", violation.verdict, violation.reasons.join(", "));
         [
-            &it.called_at,
-            &it.phone_number,
-            &it.kind,
+            &violation.called_at,
+            &violation.phone_number,
+            &violation.kind,
             &verdict,
-            &it.call_id,
-            &it.call_record,
-            &it.check_record,
-            &it.amended_at,
+            &violation.call_id,
+            &violation.call_record,
+            &violation.check_record,
+            &violation.amended_at,
         ]
-        .map(|cell| plain(cell))
+        .map(|cell| sanitize(cell))
         .to_vec()
     };
-    let head = ["CALLED AT", "NUMBER", "TYPE", "AT THE TIME", "CALL ID", "CALL RECORD", "CHECK RECORD", "AMENDED AT"];
-    output::table(&head, &violations.iter().map(row).collect::<Vec<_>>())
+    let header = ["CALLED AT", "NUMBER", "TYPE", "AT THE TIME", "CALL ID", "CALL RECORD", "CHECK RECORD", "AMENDED AT"];
+    output::table(&header, &violations.iter().map(row).collect::<Vec<_>>())
 }

@@ -1,4 +1,4 @@
-//! `dnc check`: may these numbers be called?
+//! `dnc check`: checks whether phone numbers may be called.
 
 use std::io::{BufRead, BufReader, IsTerminal, Read};
 use std::process::ExitCode;
@@ -13,20 +13,19 @@ use dnc_proto::v1::{
 };
 use tonic::Code;
 
-use super::{explain, policy};
-use crate::args::{Caller, Output};
+use super::{policy, user_error};
+use crate::args::{ClientArgs, Output};
 use crate::output;
 
-/// Numbers asked about at a time: as many as a bulk check may have.
-const BULK_MAX: usize = 10_000;
-/// Longest line that is read as a number.
-const LINE_MAX: usize = 1_024;
-/// Who asks, unless told.
-const CHECKED_BY: &str = "dnc";
+/// The most numbers that the API accepts in one bulk check.
+const MAX_BATCH_SIZE: usize = 10_000;
+/// Limits the length of a line on stdin.
+const MAX_LINE_BYTES: usize = 1_024;
+const DEFAULT_CHECKED_BY: &str = "dnc";
 
 /// Arguments of `dnc check`.
 #[derive(clap::Args)]
-pub struct Check {
+pub struct CheckArgs {
     /// Phone numbers: E.164 (+12015550100), or 10 digits for North America. `-` reads them from standard input, one per
     /// line.
     #[arg(value_name = "NUMBER", required = true)]
@@ -35,7 +34,7 @@ pub struct Check {
     #[arg(long, value_name = "ID", default_value = "")]
     call_id: String,
     /// Person or system that makes the check, for logs and traces.
-    #[arg(long, value_name = "NAME", default_value = CHECKED_BY)]
+    #[arg(long, value_name = "NAME", default_value = DEFAULT_CHECKED_BY)]
     checked_by: String,
     /// Brand that the call is for. Opt-outs limited to another brand do not apply.
     #[arg(long, value_name = "NAME", default_value = "")]
@@ -44,125 +43,127 @@ pub struct Check {
     #[arg(long, value_name = "NAME", default_value = "")]
     campaign: String,
     #[command(flatten)]
-    kind: policy::CallKind,
+    kind: policy::CallKindArgs,
     #[command(flatten)]
-    address: policy::PartyAddress,
+    address: policy::PartyAddressArgs,
     /// Exit with code 0 if every number has one of these verdicts. Use it to test a cluster.
     #[arg(long, value_enum, value_name = "VERDICT", value_delimiter = ',', default_value = "clear")]
-    expect: Vec<Expected>,
+    expect: Vec<ExpectedVerdict>,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
-/// A verdict that may be expected.
+/// A value of `--expect`.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Expected {
+enum ExpectedVerdict {
     Clear,
     Listed,
     Unknown,
 }
 
-/// What the exit code is made of.
+/// Accumulates what determines the exit code: whether any verdict was unexpected, and whether any check failed.
 #[derive(Default)]
 struct Outcome {
     unexpected: bool,
     failed: bool,
 }
 
-/// Checks the numbers, prints the answers, and says by the exit code whether all are as expected.
-pub fn run(asked: Check) -> crate::Run {
+/// Checks the numbers and prints the results. The exit code is 0 only if every verdict is expected.
+pub fn run(args: CheckArgs) -> crate::CommandFuture {
     Box::pin(async move {
-        let client = super::client(&asked.caller)?;
-        // Otherwise the router's rejection would read as that of the number.
-        let options = asked.kind.options_with(&asked.address);
+        let client = super::connect(&args.client_args)?;
+        // Validate the options locally. Otherwise the router's rejection would be reported as an invalid number.
+        let options = args.kind.options_with(&args.address);
         CallProfile::parse(&options.channel, &options.purpose, &options.technology)?;
         Address::parse(&options.state, &options.zip, &options.time_zone)?;
         let mut outcome = Outcome::default();
-        let (stdin, named): (Vec<&String>, Vec<&String>) = asked.numbers.iter().partition(|number| *number == "-");
-        let named: Vec<String> = named.into_iter().cloned().collect();
+        let (stdin, numbers): (Vec<&String>, Vec<&String>) = args.numbers.iter().partition(|number| *number == "-");
+        let numbers: Vec<String> = numbers.into_iter().cloned().collect();
         let digits = |text: &String| text.bytes().filter(u8::is_ascii_digit).count();
-        if named.len() > 1 && named.iter().all(|part| digits(part) < 7) {
+        if numbers.len() > 1 && numbers.iter().all(|part| digits(part) < 7) {
             output::note("a number with spaces needs quotes: \"201 555 0100\"");
         }
-        for some in named.chunks(BULK_MAX) {
-            outcome.add(&asked, &check(&client, &asked, some).await?)?;
+        for batch in numbers.chunks(MAX_BATCH_SIZE) {
+            outcome.record_and_print(&args, &check(&client, &args, batch).await?)?;
         }
         if !stdin.is_empty() {
             if std::io::stdin().is_terminal() {
                 output::note("enter one number per line, then press Ctrl-D");
             }
-            let (sender, mut parts) = tokio::sync::mpsc::channel(1);
-            let reading = tokio::task::spawn_blocking(move || {
+            let (sender, mut batches) = tokio::sync::mpsc::channel(1);
+            let reader = tokio::task::spawn_blocking(move || {
                 let mut input = BufReader::new(dnc_files::utf8(std::io::stdin()).context("cannot read stdin")?);
-                let mut any = false;
+                let mut has_numbers = false;
                 loop {
-                    let (some, end) = read_some(&mut input)?;
-                    any |= !some.is_empty();
-                    // Who asks about nothing must not read the exit code as a yes.
-                    ensure!(any || !end, "no phone numbers on stdin");
-                    if sender.blocking_send(some).is_err() || end {
+                    let (batch, eof) = read_batch(&mut input)?;
+                    has_numbers |= !batch.is_empty();
+                    // Empty input must fail, or a script could take exit code 0 as permission to call.
+                    ensure!(has_numbers || !eof, "no phone numbers on stdin");
+                    if sender.blocking_send(batch).is_err() || eof {
                         return Ok(());
                     }
                 }
             });
-            while let Some(some) = parts.recv().await {
-                if !some.is_empty() {
-                    outcome.add(&asked, &check(&client, &asked, &some).await?)?;
+            while let Some(batch) = batches.recv().await {
+                if !batch.is_empty() {
+                    outcome.record_and_print(&args, &check(&client, &args, &batch).await?)?;
                 }
             }
-            reading.await??;
+            reader.await??;
         }
         Ok(outcome.exit_code())
     })
 }
 
-async fn check(client: &Client, asked: &Check, numbers: &[String]) -> Result<Vec<CheckResponse>> {
-    let options = Some(asked.kind.options_with(&asked.address));
+async fn check(client: &Client, args: &CheckArgs, numbers: &[String]) -> Result<Vec<CheckResponse>> {
+    let options = Some(args.kind.options_with(&args.address));
     if let [number] = numbers {
         let request = CheckRequest {
             phone_number: number.clone(),
-            call_id: asked.call_id.clone(),
-            checked_by: asked.checked_by.clone(),
+            call_id: args.call_id.clone(),
+            checked_by: args.checked_by.clone(),
             correlation_id: String::new(),
-            brand: asked.brand.clone(),
-            campaign: asked.campaign.clone(),
+            brand: args.brand.clone(),
+            campaign: args.campaign.clone(),
             options,
         };
         return match client.check(request).await {
-            Ok(answer) => Ok(vec![answer]),
+            Ok(response) => Ok(vec![response]),
             Err(error) => match error.status() {
-                Some(status) if status.code() == Code::InvalidArgument => Ok(vec![refused(number, status.message())]),
-                _ => Err(explain(error)).context("failed to check the number"),
+                Some(status) if status.code() == Code::InvalidArgument => {
+                    Ok(vec![invalid_number(number, status.message())])
+                }
+                _ => Err(user_error(error)).context("failed to check the number"),
             },
         };
     }
     let items = numbers.iter().map(|number| BulkItem { phone_number: number.clone(), correlation_id: String::new() });
     let request = BulkCheckRequest {
         items: items.collect(),
-        call_id: asked.call_id.clone(),
-        checked_by: asked.checked_by.clone(),
-        brand: asked.brand.clone(),
-        campaign: asked.campaign.clone(),
+        call_id: args.call_id.clone(),
+        checked_by: args.checked_by.clone(),
+        brand: args.brand.clone(),
+        campaign: args.campaign.clone(),
         shared_evidence: true,
         options,
         call_later: false,
     };
-    let answer =
-        client.bulk_check(request).await.map_err(explain).context("failed to check the numbers")?.spelled_out();
+    let response =
+        client.bulk_check(request).await.map_err(user_error).context("failed to check the numbers")?.spelled_out();
     ensure!(
-        answer.results.len() == numbers.len(),
+        response.results.len() == numbers.len(),
         "the router returned {} results for {} numbers",
-        answer.results.len(),
+        response.results.len(),
         numbers.len()
     );
-    Ok(answer.results)
+    Ok(response.results)
 }
 
-/// A number that was refused alone, as a bulk would show it.
-fn refused(number: &str, message: &str) -> CheckResponse {
+/// Builds the result for a rejected single check, in the form that a bulk check uses for an invalid number.
+fn invalid_number(number: &str, message: &str) -> CheckResponse {
     CheckResponse {
         phone_number: number.to_owned(),
-        // The router names the field of the request; here it is clear which number is meant.
+        // Drop the field name from the router's message: the output already shows the number.
         error: Some(ItemError {
             code: "invalid_number".into(),
             message: message.strip_prefix("phone_number: ").unwrap_or(message).into(),
@@ -171,16 +172,19 @@ fn refused(number: &str, message: &str) -> CheckResponse {
     }
 }
 
-/// Reads up to a bulk of numbers. True says that there are no more.
-fn read_some(mut input: &mut dyn BufRead) -> Result<(Vec<String>, bool)> {
+/// Reads up to [`MAX_BATCH_SIZE`] numbers. The flag is true at the end of the input.
+fn read_batch(mut input: &mut dyn BufRead) -> Result<(Vec<String>, bool)> {
     let mut numbers = Vec::new();
     let mut line = Vec::new();
-    while numbers.len() < BULK_MAX {
+    while numbers.len() < MAX_BATCH_SIZE {
         line.clear();
-        if (&mut input).take(LINE_MAX as u64).read_until(b'\n', &mut line).context("cannot read stdin")? == 0 {
+        if (&mut input).take(MAX_LINE_BYTES as u64).read_until(b'\n', &mut line).context("cannot read stdin")? == 0 {
             return Ok((numbers, true));
         }
-        ensure!(line.len() < LINE_MAX || line.ends_with(b"\n"), "a line on stdin is longer than {LINE_MAX} bytes");
+        ensure!(
+            line.len() < MAX_LINE_BYTES || line.ends_with(b"\n"),
+            "a line on stdin is longer than {MAX_LINE_BYTES} bytes"
+        );
         let text = String::from_utf8_lossy(&line);
         let text = text.trim();
         if !text.is_empty() {
@@ -190,15 +194,15 @@ fn read_some(mut input: &mut dyn BufRead) -> Result<(Vec<String>, bool)> {
     Ok((numbers, false))
 }
 
-// === impl Expected ===
+// === impl ExpectedVerdict ===
 
-impl Expected {
-    fn is(self, answer: &CheckResponse) -> bool {
+impl ExpectedVerdict {
+    fn matches(self, response: &CheckResponse) -> bool {
         match self {
-            // The router's word that it may be called, nothing that is concluded here.
-            Expected::Clear => answer.may_call,
-            Expected::Listed => answer.verdict() == Verdict::Listed,
-            Expected::Unknown => answer.verdict() == Verdict::Unknown,
+            // Rely on the router's `may_call` instead of deriving it from the verdict.
+            ExpectedVerdict::Clear => response.may_call,
+            ExpectedVerdict::Listed => response.verdict() == Verdict::Listed,
+            ExpectedVerdict::Unknown => response.verdict() == Verdict::Unknown,
         }
     }
 }
@@ -206,25 +210,26 @@ impl Expected {
 // === impl Outcome ===
 
 impl Outcome {
-    fn note(&mut self, expected: &[Expected], answers: &[CheckResponse]) {
-        for answer in answers {
-            self.failed |= answer.error.is_some();
-            self.unexpected |= !expected.iter().any(|expected| expected.is(answer));
+    fn record(&mut self, expected: &[ExpectedVerdict], responses: &[CheckResponse]) {
+        for response in responses {
+            self.failed |= response.error.is_some();
+            self.unexpected |= !expected.iter().any(|expected| expected.matches(response));
         }
     }
 
-    fn add(&mut self, asked: &Check, answers: &[CheckResponse]) -> Result<()> {
-        self.note(&asked.expect, answers);
-        match asked.caller.output {
+    fn record_and_print(&mut self, args: &CheckArgs, responses: &[CheckResponse]) -> Result<()> {
+        self.record(&args.expect, responses);
+        match args.client_args.output {
             Output::Json | Output::Jsonl => {
-                answers.iter().try_for_each(|answer| output::json(&CheckAnswer::of(answer)))
+                responses.iter().try_for_each(|response| output::json(&CheckAnswer::of(response)))
             }
             Output::Text => {
-                let rows: Vec<Vec<String>> = answers.iter().map(row).collect();
+                let rows: Vec<Vec<String>> = responses.iter().map(row).collect();
                 output::table(&["NUMBER", "VERDICT", "WHY", "EVIDENCE"], &rows)?;
-                missing(answers).iter().for_each(output::note);
-                policy::warnings(answers).iter().for_each(output::warning);
-                let notes: std::collections::BTreeSet<_> = answers.iter().flat_map(|answer| &answer.notes).collect();
+                missing_list_notes(responses).iter().for_each(output::note);
+                policy::warnings(responses).iter().for_each(output::warning);
+                let notes: std::collections::BTreeSet<_> =
+                    responses.iter().flat_map(|response| &response.notes).collect();
                 notes.into_iter().for_each(|note| output::note(format_args!("note: {note}")));
                 Ok(())
             }
@@ -233,99 +238,104 @@ impl Outcome {
 
     fn exit_code(&self) -> ExitCode {
         match (self.failed, self.unexpected) {
-            (true, _) => ExitCode::from(output::FAILED),
+            (true, _) => ExitCode::from(output::EXIT_FAILED),
             (false, true) => ExitCode::from(1),
             (false, false) => ExitCode::SUCCESS,
         }
     }
 }
 
-fn row(answer: &CheckResponse) -> Vec<String> {
-    if let Some(error) = &answer.error {
-        return vec![answer.phone_number.clone(), "error".into(), error.message.clone(), String::new()];
+fn row(response: &CheckResponse) -> Vec<String> {
+    if let Some(error) = &response.error {
+        return vec![response.phone_number.clone(), "error".into(), error.message.clone(), String::new()];
     }
-    let why = match answer.verdict() {
-        Verdict::Unknown => cause_word(answer.unknown_cause()).into(),
-        _ => answer.reasons().map(reason_word).collect::<Vec<_>>().join(", "),
+    let reason = match response.verdict() {
+        Verdict::Unknown => cause_word(response.unknown_cause()).into(),
+        _ => response.reasons().map(reason_word).collect::<Vec<_>>().join(", "),
     };
-    let evidence: Vec<String> = answer.evidence.iter().filter_map(|one| evidence(answer, one)).collect();
-    vec![answer.phone_number.clone(), output::verdict(verdict_word(answer.verdict())), why, evidence.join("; ")]
+    let evidence: Vec<String> = response.evidence.iter().filter_map(|item| format_evidence(response, item)).collect();
+    vec![response.phone_number.clone(), output::verdict(verdict_word(response.verdict())), reason, evidence.join("; ")]
 }
 
-/// What keeps numbers from being CLEAR and what is to be done about it, each once, with the first number for which it is so.
-fn missing(answers: &[CheckResponse]) -> Vec<String> {
-    let mut told: Vec<(&MissingList, &str, usize)> = Vec::new();
-    for answer in answers {
-        for missing in &answer.missing {
-            match told.iter_mut().find(|(known, ..)| *known == missing) {
+/// Describes each missing list that keeps numbers from being CLEAR, with its fix. Each appears once, with the first
+/// affected number.
+fn missing_list_notes(responses: &[CheckResponse]) -> Vec<String> {
+    let mut groups: Vec<(&MissingList, &str, usize)> = Vec::new();
+    for response in responses {
+        for missing in &response.missing {
+            match groups.iter_mut().find(|(list, ..)| *list == missing) {
                 Some((.., more)) => *more += 1,
-                None => told.push((missing, &answer.phone_number, 0)),
+                None => groups.push((missing, &response.phone_number, 0)),
             }
         }
     }
-    let sentence = |(missing, number, more): &(&MissingList, &str, usize)| {
+    let format_note = |(missing, number, more): &(&MissingList, &str, usize)| {
         let more = if *more == 0 { String::new() } else { format!(" and {more} more") };
         format!("{number}{more}: {}. To fix: {}", missing.message, missing.remedy)
     };
-    told.iter().map(sentence).collect()
+    groups.iter().map(format_note).collect()
 }
 
-/// Where it is listed, or what covers it.
-fn evidence(answer: &CheckResponse, evidence: &Evidence) -> Option<String> {
-    if answer.verdict() == Verdict::Listed && !evidence.listed {
+/// Describes the source that lists or covers the number. For a LISTED number, returns `None` if this source does not
+/// list it.
+fn format_evidence(response: &CheckResponse, evidence: &Evidence) -> Option<String> {
+    if response.verdict() == Verdict::Listed && !evidence.listed {
         return None;
     }
     let Evidence { registry, version, list_date, file, suppression_id, rule_id, rule, .. } = evidence;
-    let mut shown = match (suppression_id.is_empty(), list_date.is_empty()) {
+    let mut text = match (suppression_id.is_empty(), list_date.is_empty()) {
         _ if !rule_id.is_empty() => format!("rule {rule_id} ({rule})"),
         (false, _) => format!("{registry} entry {suppression_id}"),
         (true, false) => format!("{registry} version {version} of {list_date} ({file})"),
         (true, true) => registry.clone(),
     };
-    if let Some(exemption) = answer.exemption.as_ref().filter(|_| evidence.lifted) {
-        shown.push_str(&format!(" lists it, overridden by {} exemption {}", exemption.ground, exemption.id));
+    if let Some(exemption) = response.exemption.as_ref().filter(|_| evidence.lifted) {
+        text.push_str(&format!(" lists it, overridden by {} exemption {}", exemption.ground, exemption.id));
     }
-    Some(shown)
+    Some(text)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn code(expected: &[Expected], answers: &[CheckResponse]) -> ExitCode {
+    fn exit_code(expected: &[ExpectedVerdict], responses: &[CheckResponse]) -> ExitCode {
         let mut outcome = Outcome::default();
-        outcome.note(expected, answers);
+        outcome.record(expected, responses);
         outcome.exit_code()
     }
 
     #[test]
-    fn what_is_missing_for_several_numbers_is_said_once() {
+    fn missing_list_is_reported_once_for_all_numbers() {
         let list =
             |message: &str| MissingList { message: message.into(), remedy: "load it".into(), ..MissingList::default() };
-        let answer = |number: &str, missing: &[&str]| CheckResponse {
+        let response = |number: &str, missing: &[&str]| CheckResponse {
             phone_number: number.into(),
             missing: missing.iter().map(|message| list(message)).collect(),
             ..CheckResponse::default()
         };
-        let answers = [answer("1", &["no list"]), answer("2", &[]), answer("3", &["old list", "no list"])];
-        assert_eq!(missing(&answers), ["1 and 1 more: no list. To fix: load it", "3: old list. To fix: load it"]);
+        let responses = [response("1", &["no list"]), response("2", &[]), response("3", &["old list", "no list"])];
+        assert_eq!(
+            missing_list_notes(&responses),
+            ["1 and 1 more: no list. To fix: load it", "3: old list. To fix: load it"]
+        );
     }
 
     #[test]
-    fn the_exit_code_is_0_only_if_every_number_may_be_called_or_is_what_was_expected() {
+    fn exit_code_is_0_only_if_every_verdict_is_expected() {
         let clear = CheckResponse { verdict: Verdict::Clear.into(), may_call: true, ..CheckResponse::default() };
         let listed = CheckResponse { verdict: Verdict::Listed.into(), ..CheckResponse::default() };
         let unknown = CheckResponse { verdict: Verdict::Unknown.into(), ..CheckResponse::default() };
-        let error = refused("x", "not a phone number");
-        let unless_told = [Expected::Clear];
-        assert_eq!(code(&unless_told, std::slice::from_ref(&clear)), ExitCode::SUCCESS);
-        assert_eq!(code(&unless_told, &[clear.clone(), listed.clone()]), ExitCode::from(1));
-        assert_eq!(code(&unless_told, &[clear.clone(), unknown.clone()]), ExitCode::from(1));
-        assert_eq!(code(&unless_told, &[clear.clone(), listed.clone(), error.clone()]), ExitCode::from(2));
-        let not_listed = [Expected::Clear, Expected::Unknown];
-        assert_eq!(code(&not_listed, &[clear.clone(), unknown]), ExitCode::SUCCESS);
-        assert_eq!(code(&not_listed, std::slice::from_ref(&listed)), ExitCode::from(1));
-        assert_eq!(code(&[Expected::Listed], std::slice::from_ref(&listed)), ExitCode::SUCCESS);
-        assert_eq!(code(&[Expected::Listed], &[listed, error]), ExitCode::from(2));
+        let error = invalid_number("x", "not a phone number");
+        let default = [ExpectedVerdict::Clear];
+        assert_eq!(exit_code(&default, std::slice::from_ref(&clear)), ExitCode::SUCCESS);
+        assert_eq!(exit_code(&default, &[clear.clone(), listed.clone()]), ExitCode::from(1));
+        assert_eq!(exit_code(&default, &[clear.clone(), unknown.clone()]), ExitCode::from(1));
+        assert_eq!(exit_code(&default, &[clear.clone(), listed.clone(), error.clone()]), ExitCode::from(2));
+        let not_listed = [ExpectedVerdict::Clear, ExpectedVerdict::Unknown];
+        assert_eq!(exit_code(&not_listed, &[clear.clone(), unknown]), ExitCode::SUCCESS);
+        assert_eq!(exit_code(&not_listed, std::slice::from_ref(&listed)), ExitCode::from(1));
+        assert_eq!(exit_code(&[ExpectedVerdict::Listed], std::slice::from_ref(&listed)), ExitCode::SUCCESS);
+        assert_eq!(exit_code(&[ExpectedVerdict::Listed], &[listed, error]), ExitCode::from(2));
     }
 }

@@ -1,39 +1,41 @@
-//! `dnc doctor`: everything that needs attention.
+//! `dnc doctor`: lists the findings, which are the problems in a cluster that need attention.
 
 use std::process::ExitCode;
 
 use anyhow::Context;
 use dnc_proto::v1::Finding;
 
-use super::{client, explain, plain};
-use crate::args::{Caller, Output};
+use super::{connect, sanitize, user_error};
+use crate::args::{ClientArgs, Output};
 use crate::output;
 
 /// Arguments of `dnc doctor`.
 #[derive(clap::Args)]
-pub struct Doctor {
+pub struct DoctorArgs {
     /// Also exit with 1 if there is a warning.
     #[arg(long)]
     strict: bool,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
 /// Prints the findings.
-pub fn run(Doctor { strict, caller }: Doctor) -> crate::Run {
+pub fn run(DoctorArgs { strict, client_args }: DoctorArgs) -> crate::CommandFuture {
     Box::pin(async move {
-        let found = client(&caller)?.list_findings().await.map_err(explain).context("failed to get the findings")?;
-        if caller.output == Output::Text {
-            output::line(summary(&found.findings).unwrap_or_else(|| "nothing needs attention".into()))?;
-            found.findings.iter().flat_map(lines).try_for_each(output::line)?;
-            if found.omitted > 0 {
-                output::line(format_args!("and {} more", output::thousands(found.omitted)))?;
+        let response =
+            connect(&client_args)?.list_findings().await.map_err(user_error).context("failed to get the findings")?;
+        if client_args.output == Output::Text {
+            output::line(summary(&response.findings).unwrap_or_else(|| "nothing needs attention".into()))?;
+            response.findings.iter().flat_map(finding_lines).try_for_each(output::line)?;
+            if response.omitted > 0 {
+                output::line(format_args!("and {} more", output::thousands(response.omitted)))?;
             }
         } else {
-            output::list(caller.output, &found, &found.findings)?;
+            output::list(client_args.output, &response, &response.findings)?;
         }
-        let fails = |finding: &Finding| finding.severity == "critical" || (strict && finding.severity == "warning");
-        Ok(if found.findings.iter().any(fails) { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+        let is_failure =
+            |finding: &Finding| finding.severity == "critical" || (strict && finding.severity == "warning");
+        Ok(if response.findings.iter().any(is_failure) { ExitCode::FAILURE } else { ExitCode::SUCCESS })
     })
 }
 
@@ -47,9 +49,9 @@ pub fn summary(findings: &[Finding]) -> Option<String> {
     (!counts.is_empty()).then(|| format!("findings: {}", counts.join(", ")))
 }
 
-/// A line for what is wrong, and one for the fix.
-pub fn lines(finding: &Finding) -> [String; 2] {
+/// Formats a finding as 2 lines: the problem and its fix.
+pub fn finding_lines(finding: &Finding) -> [String; 2] {
     let Finding { severity, message, fix, tenant, .. } = finding;
-    let tenant = if tenant.is_empty() { String::new() } else { format!(" (tenant {})", plain(tenant)) };
-    [format!("  {severity}{tenant}: {}", plain(message)), format!("    -> {}", plain(fix))]
+    let tenant = if tenant.is_empty() { String::new() } else { format!(" (tenant {})", sanitize(tenant)) };
+    [format!("  {severity}{tenant}: {}", sanitize(message)), format!("    -> {}", sanitize(fix))]
 }

@@ -1,4 +1,5 @@
-//! Exports for places that others can read: encrypted as backups are, and `dnc decrypt`.
+//! Encrypts exports that are stored where others can read them, in the same format as backups. Also implements
+//! `dnc decrypt`.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
@@ -7,21 +8,22 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use dnc_keyring::Keyring;
-use dnc_keyring::seal::{MAGIC, Opener, Sealer};
+use dnc_keyring::seal::{Decryptor, Encryptor, MAGIC};
 use serde_json::json;
 use tonic::Streaming;
 
+use super::atomic_output::AtomicOutput;
 use super::bar;
-use super::whole::Whole;
 use crate::args::Output;
 use crate::output;
 
-/// What every export is sealed as, in the place of a backup's path: it opens under any file name.
-const EXPORT: &str = "export";
+/// The name that every export's encryption is bound to. A backup uses its path instead, but an export must decrypt
+/// under any file name.
+const ENCRYPTION_CONTEXT: &str = "export";
 
-/// The flag of exports.
+/// The encryption flag of the export commands.
 #[derive(clap::Args)]
-pub struct Encryption {
+pub struct EncryptionArgs {
     /// Encrypt the export with the first key in this file (create one with `openssl rand -hex 32`). Use `dnc decrypt`
     /// to read it.
     #[arg(long, value_name = "KEY_FILE")]
@@ -30,7 +32,7 @@ pub struct Encryption {
 
 /// Arguments of `dnc decrypt`.
 #[derive(clap::Args)]
-pub struct Decrypt {
+pub struct DecryptArgs {
     /// Encrypted export file.
     file: PathBuf,
     /// Output file. Only its owner can read it, and it appears under this name only after it is fully verified. With
@@ -41,59 +43,64 @@ pub struct Decrypt {
     with: PathBuf,
 }
 
-/// An export under way, encrypted or not.
+/// Writes an export, and encrypts it if requested.
 pub struct ExportWriter {
-    out: Whole,
-    sealer: Option<Sealer>,
+    out: AtomicOutput,
+    encryptor: Option<Encryptor>,
 }
 
-/// Says what to do with an encrypted export, where it would be refused as a malformed table.
-pub fn refuse_encrypted(path: &Path) -> Result<()> {
-    let mut start = [0; MAGIC.len()];
-    // What is read from a pipe would be missing afterwards.
-    let is_read = path.is_file() && File::open(path).and_then(|mut file| file.read_exact(&mut start)).is_ok();
-    ensure!(!is_read || start != *MAGIC, "{} is encrypted; run `dnc decrypt` on it first", path.display());
+/// Fails with advice if the file is an encrypted export, which would otherwise be rejected as a malformed table.
+pub fn reject_encrypted(path: &Path) -> Result<()> {
+    let mut prefix = [0; MAGIC.len()];
+    // Only inspect regular files: reading from a pipe would consume its data.
+    let has_prefix = path.is_file() && File::open(path).and_then(|mut file| file.read_exact(&mut prefix)).is_ok();
+    ensure!(!has_prefix || prefix != *MAGIC, "{} is encrypted; run `dnc decrypt` on it first", path.display());
     Ok(())
 }
 
-// === impl Encryption ===
+// === impl EncryptionArgs ===
 
-impl Encryption {
-    /// Begins an export into this file, or to standard output if there is none.
-    pub fn create(&self, path: Option<PathBuf>) -> Result<ExportWriter> {
-        let Some(keys) = &self.encrypt_with else {
-            return Ok(ExportWriter { out: Whole::create(path)?, sealer: None });
+impl EncryptionArgs {
+    /// Starts an export to `path`, or to stdout if it is `None`.
+    pub fn create_writer(&self, path: Option<PathBuf>) -> Result<ExportWriter> {
+        let Some(key_file) = &self.encrypt_with else {
+            return Ok(ExportWriter { out: AtomicOutput::create(path)?, encryptor: None });
         };
-        let (sealer, head) =
-            Sealer::begin(&Keyring::load(keys)?, EXPORT).context("the --encrypt-with file contains no key")?;
-        let mut out = Whole::create(path)?;
-        out.write(&head)?;
-        Ok(ExportWriter { out, sealer: Some(sealer) })
+        let (encryptor, header) = Encryptor::start(&Keyring::load(key_file)?, ENCRYPTION_CONTEXT)
+            .context("the --encrypt-with file contains no key")?;
+        let mut out = AtomicOutput::create(path)?;
+        out.write(&header)?;
+        Ok(ExportWriter { out, encryptor: Some(encryptor) })
     }
 }
 
 // === impl ExportWriter ===
 
 impl ExportWriter {
-    /// Adds the next piece.
-    pub fn write(&mut self, piece: &[u8]) -> Result<()> {
-        match &mut self.sealer {
-            Some(sealer) => self.out.write(&sealer.seal(piece)),
-            None => self.out.write(piece),
+    /// Appends `data` to the export.
+    pub fn write(&mut self, data: &[u8]) -> Result<()> {
+        match &mut self.encryptor {
+            Some(encryptor) => self.out.write(&encryptor.encrypt(data)),
+            None => self.out.write(data),
         }
     }
 
-    /// Writes all that a router sends, and says where it is.
-    pub async fn receive<T>(mut self, mut pieces: Streaming<T>, chunk: fn(T) -> Vec<u8>, how: Output) -> Result<()> {
-        let (bar, mut bytes) = (bar::unknown(), 0);
-        while let Some(piece) = pieces.message().await.context("the export is incomplete")?.map(chunk) {
-            self.write(&piece)?;
-            bytes += piece.len() as u64;
+    /// Writes all chunks that a router streams. If the output is a file, prints its path and size.
+    pub async fn write_stream<T>(
+        mut self,
+        mut stream: Streaming<T>,
+        into_chunk: fn(T) -> Vec<u8>,
+        format: Output,
+    ) -> Result<()> {
+        let (bar, mut bytes) = (bar::byte_counter(), 0);
+        while let Some(data) = stream.message().await.context("the export is incomplete")?.map(into_chunk) {
+            self.write(&data)?;
+            bytes += data.len() as u64;
             bar.set_position(bytes);
         }
         bar.finish_and_clear();
         let Some(path) = self.finish()? else { return Ok(()) };
-        match how {
+        match format {
             Output::Json | Output::Jsonl => {
                 output::json(&json!({ "file": path.display().to_string(), "bytes": bytes }))
             }
@@ -101,41 +108,42 @@ impl ExportWriter {
         }
     }
 
-    /// That was all. Where it is, if it is a file.
+    /// Completes the export. Returns its path, or `None` for stdout.
     pub fn finish(mut self) -> Result<Option<PathBuf>> {
-        if let Some(sealer) = self.sealer {
-            self.out.write(&sealer.finish())?;
+        if let Some(encryptor) = self.encryptor {
+            self.out.write(&encryptor.finish())?;
         }
         self.out.finish()
     }
 }
 
-// === impl Decrypt ===
+// === impl DecryptArgs ===
 
-impl Decrypt {
-    /// Writes the export in the clear, all of it or nothing.
+impl DecryptArgs {
+    /// Decrypts the export. On failure, no output file is left behind.
     pub fn run(&self) -> Result<ExitCode> {
-        let opener = Opener::new(Keyring::load(&self.with)?, EXPORT.into());
-        let mut out = Whole::with_mode(self.out.clone(), 0o600)?;
-        if let Err(why) = self.copy(opener, &mut out) {
+        let decryptor = Decryptor::new(Keyring::load(&self.with)?, ENCRYPTION_CONTEXT.into());
+        let mut out = AtomicOutput::with_mode(self.out.clone(), 0o600)?;
+        if let Err(error) = self.decrypt_to(decryptor, &mut out) {
             out.discard();
-            return Err(why.context(format!("failed to decrypt {}", self.file.display())));
+            return Err(error.context(format!("failed to decrypt {}", self.file.display())));
         }
         out.finish().map(|_| ExitCode::SUCCESS)
     }
 
-    fn copy(&self, mut opener: Opener, out: &mut Whole) -> Result<()> {
-        let closed = |_| anyhow!("the file is modified or truncated, or its key is not in {}", self.with.display());
+    fn decrypt_to(&self, mut decryptor: Decryptor, out: &mut AtomicOutput) -> Result<()> {
+        let decrypt_error =
+            |_| anyhow!("the file is modified or truncated, or its key is not in {}", self.with.display());
         let mut file = BufReader::new(File::open(&self.file)?);
         ensure!(file.fill_buf()?.starts_with(MAGIC), "the file is not an encrypted export");
         loop {
-            let piece = file.fill_buf()?;
-            if piece.is_empty() {
-                return out.write(&opener.finish().map_err(closed)?);
+            let data = file.fill_buf()?;
+            if data.is_empty() {
+                return out.write(&decryptor.finish().map_err(decrypt_error)?);
             }
-            out.write(&opener.open(piece).map_err(closed)?)?;
-            let read = piece.len();
-            file.consume(read);
+            out.write(&decryptor.decrypt(data).map_err(decrypt_error)?)?;
+            let len = data.len();
+            file.consume(len);
         }
     }
 }
@@ -147,32 +155,32 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_export_opens_after_a_change_of_keys_and_leaves_nothing_if_it_was_harmed() {
-        let folder = tempfile::tempdir().unwrap();
-        let [file, out, with] = ["export", "clear", "keys"].map(|name| folder.path().join(name));
+    fn decrypts_after_key_rotation_and_leaves_no_output_on_failure() {
+        let dir = tempfile::tempdir().unwrap();
+        let [file, out, with] = ["export", "clear", "keys"].map(|name| dir.path().join(name));
         let (old, new, text) = ("1".repeat(64), "2".repeat(64), "+12015550100,asked\n".repeat(10_000));
         fs::write(&with, &old).unwrap();
-        let mut export = Encryption { encrypt_with: Some(with.clone()) }.create(Some(file.clone())).unwrap();
+        let mut export = EncryptionArgs { encrypt_with: Some(with.clone()) }.create_writer(Some(file.clone())).unwrap();
         export.write(text.as_bytes()).unwrap();
         export.finish().unwrap();
-        let sealed = fs::read(&file).unwrap();
-        assert!(!String::from_utf8_lossy(&sealed).contains("5550100") && refuse_encrypted(&file).is_err());
+        let ciphertext = fs::read(&file).unwrap();
+        assert!(!String::from_utf8_lossy(&ciphertext).contains("5550100") && reject_encrypted(&file).is_err());
 
-        let decrypt = Decrypt { file, out, with };
-        let open = |bytes: &[u8], keys: &str| {
+        let decrypt = DecryptArgs { file, out, with };
+        let try_decrypt = |bytes: &[u8], keys: &str| {
             fs::write(&decrypt.file, bytes).and_then(|()| fs::write(&decrypt.with, keys)).unwrap();
             decrypt.run()
         };
-        let mut flipped = sealed.clone();
+        let mut flipped = ciphertext.clone();
         flipped[100_000] ^= 1;
         for (bytes, keys) in
-            [(&sealed[..], &new), (&sealed[..150_000], &old), (&flipped, &old), (text.as_bytes(), &old)]
+            [(&ciphertext[..], &new), (&ciphertext[..150_000], &old), (&flipped, &old), (text.as_bytes(), &old)]
         {
-            assert!(open(bytes, keys).is_err());
-            assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 2, "something was left in the clear");
+            assert!(try_decrypt(bytes, keys).is_err());
+            assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2, "a plaintext file was left behind");
         }
-        open(&sealed, &format!("{new}\n{old}\n")).unwrap();
+        try_decrypt(&ciphertext, &format!("{new}\n{old}\n")).unwrap();
         assert_eq!(fs::read_to_string(&decrypt.out).unwrap(), text);
-        assert!(refuse_encrypted(&decrypt.out).is_ok());
+        assert!(reject_encrypted(&decrypt.out).is_ok());
     }
 }

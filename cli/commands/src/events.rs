@@ -1,4 +1,4 @@
-//! `dnc events`: what happens, as it happens.
+//! `dnc events`: streams the cluster's events.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -7,16 +7,16 @@ use anyhow::{Context, Result};
 use dnc_proto::v1::{Event, EventFilter, SubscribeRequest};
 use serde_json::Value;
 
-use super::{client, explain};
-use crate::args::{Caller, Output};
+use super::{connect, user_error};
+use crate::args::{ClientArgs, Output};
 use crate::output;
 
-/// Without `--follow`, all is taken to be there when nothing has come for so long.
-const QUIET: Duration = Duration::from_secs(2);
+/// Without `--follow`, the stream counts as caught up after this long without an event.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Which events.
+/// The flags that select events.
 #[derive(clap::Args)]
-pub struct Filter {
+pub struct EventFilterArgs {
     /// Only these event types, such as dnc.number.suppressed (default: all except dnc.check.performed).
     #[arg(long = "type", value_name = "TYPE", value_delimiter = ',')]
     types: Vec<String>,
@@ -33,7 +33,7 @@ pub struct Filter {
 
 /// Arguments of `dnc events`.
 #[derive(clap::Args)]
-pub struct Events {
+pub struct EventsArgs {
     /// Stream events until Ctrl-C. If a router fails, continue on another one.
     #[arg(short, long, required_unless_present = "cursor")]
     follow: bool,
@@ -41,37 +41,37 @@ pub struct Events {
     #[arg(long)]
     cursor: Option<String>,
     #[command(flatten)]
-    filter: Filter,
+    filter: EventFilterArgs,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
-/// Prints them.
-pub fn run(asked: Events) -> crate::Run {
+/// Prints events as they arrive, and finally the cursor to resume from.
+pub fn run(args: EventsArgs) -> crate::CommandFuture {
     Box::pin(async move {
-        let mut cursor = asked.cursor.unwrap_or_default();
-        let request = SubscribeRequest { filter: Some(asked.filter.into()), cursor: cursor.clone() };
+        let mut cursor = args.cursor.unwrap_or_default();
+        let request = SubscribeRequest { filter: Some(args.filter.into()), cursor: cursor.clone() };
         let mut events =
-            client(&asked.caller)?.subscribe(request).await.map_err(explain).context("failed to subscribe")?;
+            connect(&args.client_args)?.subscribe(request).await.map_err(user_error).context("failed to subscribe")?;
         let mut interrupted = std::pin::pin!(tokio::signal::ctrl_c());
-        let ended = loop {
+        let result = loop {
             let event = tokio::select! {
                 event = events.next() => event,
                 _ = &mut interrupted => break Ok(()),
-                () = tokio::time::sleep(QUIET), if !asked.follow => break Ok(()),
+                () = tokio::time::sleep(IDLE_TIMEOUT), if !args.follow => break Ok(()),
             };
             match event {
-                Ok(event) => cursor = show(event, asked.caller.output)?,
-                Err(why) => break Err(explain(why)),
+                Ok(event) => cursor = print_event(event, args.client_args.output)?,
+                Err(error) => break Err(user_error(error)),
             }
         };
         output::note(format_args!("to resume from here: --cursor {cursor}"));
-        ended.context("the event stream failed").map(|()| ExitCode::SUCCESS)
+        result.context("the event stream failed").map(|()| ExitCode::SUCCESS)
     })
 }
 
-/// Prints one, and gives its cursor back.
-fn show(event: Event, output: Output) -> Result<String> {
+/// Prints an event and returns its cursor.
+fn print_event(event: Event, output: Output) -> Result<String> {
     match (event.r#type.as_str(), output) {
         ("dnc.stream.subscribed", _) => output::note("subscribed"),
         ("dnc.stream.bookmark" | "dnc.stream.closing", _) => {}
@@ -79,30 +79,32 @@ fn show(event: Event, output: Output) -> Result<String> {
         (kind, Output::Text) => {
             let json: Value = serde_json::from_str(&event.json).context("failed to parse an event")?;
             let fields = json["data"].as_object().into_iter().flatten().filter(|(name, _)| *name != "phone_number");
-            let said = fields.map(|(name, value)| (name, text(value))).filter(|(_, value)| !value.is_empty());
-            let said: Vec<String> = said.map(|(name, value)| format!("{name}={}", super::plain(&value))).collect();
+            let details =
+                fields.map(|(name, value)| (name, format_value(value))).filter(|(_, value)| !value.is_empty());
+            let details: Vec<String> =
+                details.map(|(name, value)| format!("{name}={}", super::sanitize(&value))).collect();
             output::line(format_args!(
                 "{:24}  {kind:24}  {:12}  {}",
-                text(&json["time"]),
+                format_value(&json["time"]),
                 event.phone_number,
-                said.join(" ")
+                details.join(" ")
             ))?;
         }
     }
     Ok(event.cursor)
 }
 
-fn text(value: &Value) -> String {
+fn format_value(value: &Value) -> String {
     match value {
         Value::Null => String::new(),
         Value::String(text) => text.clone(),
-        Value::Array(all) => all.iter().map(text).collect::<Vec<_>>().join(","),
+        Value::Array(items) => items.iter().map(format_value).collect::<Vec<_>>().join(","),
         other => other.to_string(),
     }
 }
 
-impl From<Filter> for EventFilter {
-    fn from(Filter { types, patterns, providers, severities }: Filter) -> EventFilter {
+impl From<EventFilterArgs> for EventFilter {
+    fn from(EventFilterArgs { types, patterns, providers, severities }: EventFilterArgs) -> EventFilter {
         EventFilter { event_types: types, phone_patterns: patterns, providers, severities }
     }
 }

@@ -1,5 +1,5 @@
-//! `dnc health`: whether a process is ready, by exit code. For an image that holds neither a shell nor curl: its health check
-//! is the binary itself.
+//! `dnc health`: reports through the exit code whether a process is ready. It is the health check of the container
+//! image, which has neither a shell nor curl.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -13,16 +13,15 @@ use tokio::time::timeout;
 
 use crate::output;
 
-/// Exit code of a process that answers that it is not ready.
-const NOT_READY: u8 = 1;
-/// Time for the answer: a container's health check kills what takes longer.
-const LIMIT: Duration = Duration::from_secs(3);
-/// Most bytes of an answer that are read; the first line is what counts.
-const ANSWER_MAX: u64 = 4_096;
+const EXIT_NOT_READY: u8 = 1;
+/// Kept short, because a container runtime kills a health check that takes longer.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+/// The rest of a response is not read: only the status line decides the result.
+const MAX_RESPONSE_BYTES: u64 = 4_096;
 
 /// Arguments of `dnc health`.
 #[derive(clap::Args)]
-pub struct Health {
+pub struct HealthArgs {
     /// Address that serves /readyz and /healthz: the http_listen address of a router, voter or node.
     #[arg(value_name = "HOST:PORT", default_value = "127.0.0.1:7480")]
     address: String,
@@ -35,18 +34,20 @@ pub struct Health {
     live: bool,
 }
 
-/// Asks, and says what was answered.
-pub async fn run(asked: Health) -> Result<ExitCode> {
-    let path = if asked.live { "/healthz" } else { "/readyz" };
-    let answer = timeout(LIMIT, ask(&asked.address, asked.ca.as_deref(), path)).await;
-    let answer = answer.with_context(|| format!("no response within {} s", LIMIT.as_secs())).and_then(|done| done);
-    let answer = answer.with_context(|| format!("failed to query {}{path}", asked.address))?;
-    let (status, words) = (status_of(&answer)?, words_of(&answer));
-    output::line(format_args!("{} returned {status} for {path}: {words}", asked.address))?;
-    Ok(if status == 200 { ExitCode::SUCCESS } else { ExitCode::from(NOT_READY) })
+/// Queries the health endpoint and prints its response.
+pub async fn run(args: HealthArgs) -> Result<ExitCode> {
+    let path = if args.live { "/healthz" } else { "/readyz" };
+    let response = timeout(REQUEST_TIMEOUT, http_get(&args.address, args.ca.as_deref(), path)).await;
+    let response = response
+        .with_context(|| format!("no response within {} s", REQUEST_TIMEOUT.as_secs()))
+        .and_then(|result| result);
+    let response = response.with_context(|| format!("failed to query {}{path}", args.address))?;
+    let (status, message) = (parse_status(&response)?, first_body_line(&response));
+    output::line(format_args!("{} returned {status} for {path}: {message}", args.address))?;
+    Ok(if status == 200 { ExitCode::SUCCESS } else { ExitCode::from(EXIT_NOT_READY) })
 }
 
-async fn ask(address: &str, ca: Option<&Path>, path: &str) -> Result<String> {
+async fn http_get(address: &str, ca: Option<&Path>, path: &str) -> Result<String> {
     match ca {
         None => exchange(TcpStream::connect(address).await.context("failed to connect")?, address, path).await,
         Some(ca) => {
@@ -60,23 +61,22 @@ async fn exchange(mut connection: impl AsyncRead + AsyncWrite + Unpin, address: 
     let request = format!("GET {path} HTTP/1.0\r\nHost: {address}\r\n\r\n");
     connection.write_all(request.as_bytes()).await.context("failed to send the request")?;
     connection.flush().await.context("failed to send the request")?;
-    let mut answer = Vec::new();
-    connection.take(ANSWER_MAX).read_to_end(&mut answer).await.context("failed to read the response")?;
-    Ok(String::from_utf8_lossy(&answer).into_owned())
+    let mut response = Vec::new();
+    connection.take(MAX_RESPONSE_BYTES).read_to_end(&mut response).await.context("failed to read the response")?;
+    Ok(String::from_utf8_lossy(&response).into_owned())
 }
 
-/// The status code in the first line of an HTTP answer.
-fn status_of(answer: &str) -> Result<u16> {
-    let words = answer.lines().next().unwrap_or_default().split_whitespace().collect::<Vec<_>>();
-    match words.as_slice() {
+/// Parses the status code from the first line of an HTTP response.
+fn parse_status(response: &str) -> Result<u16> {
+    let parts = response.lines().next().unwrap_or_default().split_whitespace().collect::<Vec<_>>();
+    match parts.as_slice() {
         [protocol, code, ..] if protocol.starts_with("HTTP/") => code.parse().context("invalid HTTP status code"),
         _ => bail!("the response is not HTTP; check that this is the http_listen port, and whether it needs --ca"),
     }
 }
 
-/// What it says beside: the first line of its body.
-fn words_of(answer: &str) -> &str {
-    answer.split_once("\r\n\r\n").and_then(|(_, body)| body.lines().next()).unwrap_or_default()
+fn first_body_line(response: &str) -> &str {
+    response.split_once("\r\n\r\n").and_then(|(_, body)| body.lines().next()).unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -84,17 +84,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_words_are_the_first_line_of_the_body() {
-        assert_eq!(words_of("HTTP/1.1 200 OK\r\ncontent-length: 6\r\n\r\nready\nand more"), "ready");
-        assert_eq!(words_of("HTTP/1.1 200 OK\r\n\r\n"), "");
+    fn extracts_the_first_body_line() {
+        assert_eq!(first_body_line("HTTP/1.1 200 OK\r\ncontent-length: 6\r\n\r\nready\nand more"), "ready");
+        assert_eq!(first_body_line("HTTP/1.1 200 OK\r\n\r\n"), "");
     }
 
     #[test]
-    fn the_status_is_read_from_the_first_line_of_http_alone() {
-        assert_eq!(status_of("HTTP/1.1 200 OK\r\n\r\nready\n").unwrap(), 200);
-        assert_eq!(status_of("HTTP/1.0 503 Service Unavailable\r\n").unwrap(), 503);
+    fn parses_only_an_http_status_line() {
+        assert_eq!(parse_status("HTTP/1.1 200 OK\r\n\r\nready\n").unwrap(), 200);
+        assert_eq!(parse_status("HTTP/1.0 503 Service Unavailable\r\n").unwrap(), 503);
         for text in ["", "PRI * HTTP/2.0", "HTTP/1.1 ok"] {
-            assert!(status_of(text).is_err(), "{text}");
+            assert!(parse_status(text).is_err(), "{text}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! `dnc hours`: do the calling hours allow a call to this number?
+//! `dnc hours`: checks whether the calling hours allow a call to a number.
 
 use std::process::ExitCode;
 
@@ -6,21 +6,21 @@ use anyhow::Context;
 use dnc_proto::v1::{CallingHours, GetHoursRequest};
 use jiff::Timestamp;
 
-use super::policy::PartyAddress;
-use super::{client, explain};
-use crate::args::{Caller, Output};
+use super::policy::PartyAddressArgs;
+use super::{connect, user_error};
+use crate::args::{ClientArgs, Output};
 use crate::output;
 
 /// Arguments of `dnc hours`.
 #[derive(clap::Args)]
-pub struct Hours {
+pub struct HoursArgs {
     /// Phone number.
     number: String,
     /// Time of the call with its UTC offset, such as 2026-12-21T14:30:00-05:00 (default: now).
     #[arg(long, value_name = "TIME", default_value = "")]
     at: String,
     #[command(flatten)]
-    address: PartyAddress,
+    address: PartyAddressArgs,
     /// manual, autodialer, prerecorded or ai_voice. Some states limit only automated calls.
     #[arg(long, value_name = "NAME", default_value = "")]
     technology: String,
@@ -28,36 +28,39 @@ pub struct Hours {
     #[arg(long, value_name = "NAME", default_value = "")]
     campaign: String,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
-/// Prints the hours. The exit code says whether the call is allowed.
-pub fn run(args: Hours) -> crate::Run {
+/// Prints the calling hours. The exit code is 0 only if they allow the call.
+pub fn run(args: HoursArgs) -> crate::CommandFuture {
     Box::pin(async move {
-        let Hours {
+        let HoursArgs {
             number: phone_number,
             at,
-            address: PartyAddress { state, zip, time_zone },
+            address: PartyAddressArgs { state, zip, time_zone },
             technology,
             campaign,
-            caller,
+            client_args,
         } = args;
         let time = at.parse().unwrap_or_else(|_| Timestamp::now());
         let request = GetHoursRequest { phone_number, at, state, zip, time_zone, technology, campaign };
-        let hours =
-            client(&caller)?.get_hours(request).await.map_err(explain).context("failed to check the calling hours")?;
-        let mut times: Vec<String> = hours.time_zones.iter().filter_map(|zone| in_zone(time, zone)).collect();
+        let hours = connect(&client_args)?
+            .get_hours(request)
+            .await
+            .map_err(user_error)
+            .context("failed to check the calling hours")?;
+        let mut times: Vec<String> = hours.time_zones.iter().filter_map(|zone| format_in_zone(time, zone)).collect();
         times.sort();
         times.dedup();
-        match caller.output {
+        match client_args.output {
             Output::Json | Output::Jsonl => output::json(&hours),
             Output::Text => output::fields([
                 (
                     "allowed",
                     if hours.allowed {
-                        format!("yes, until {}", local(&hours.until, &hours))
+                        format!("yes, until {}", format_local(&hours.until, &hours))
                     } else {
-                        format!("no: {}", why(&hours))
+                        format!("no: {}", denial_reason(&hours))
                     },
                 ),
                 ("local time", times.join(", or ")),
@@ -70,21 +73,21 @@ pub fn run(args: Hours) -> crate::Run {
     })
 }
 
-/// The rule that forbids a call, and when the next window opens.
-pub fn why(hours: &CallingHours) -> String {
+/// Describes the rule that forbids a call, and when the next calling window opens.
+pub fn denial_reason(hours: &CallingHours) -> String {
     match hours.next_allowed.as_str() {
         "" => hours.rule.clone(),
-        next => format!("{}; next allowed {}", hours.rule, local(next, hours)),
+        next => format!("{}; next allowed {}", hours.rule, format_local(next, hours)),
     }
 }
 
-/// A time on the called party's clock if there is only one, or else in UTC.
-fn local(time: &str, hours: &CallingHours) -> String {
+/// Formats a time in the called party's time zone if there is exactly one candidate, and otherwise in UTC.
+fn format_local(time: &str, hours: &CallingHours) -> String {
     let zone = if let [zone] = &hours.time_zones[..] { zone } else { "UTC" };
-    time.parse().ok().and_then(|time| in_zone(time, zone)).unwrap_or_else(|| time.into())
+    time.parse().ok().and_then(|time| format_in_zone(time, zone)).unwrap_or_else(|| time.into())
 }
 
-fn in_zone(time: Timestamp, zone: &str) -> Option<String> {
+fn format_in_zone(time: Timestamp, zone: &str) -> Option<String> {
     Some(
         time.to_zoned(jiff::tz::TimeZoneDatabase::bundled().get(zone).ok()?)
             .strftime("%a %b %-d, %H:%M %Z")

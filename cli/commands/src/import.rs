@@ -1,4 +1,4 @@
-//! `dnc import`: list files into a registry, as a new version.
+//! `dnc import`: imports list files into a registry as a new version.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -8,17 +8,17 @@ use anyhow::{Context, Result, ensure};
 use dnc_client::{Client, Error};
 use dnc_proto::v1::{ImportHeader, ImportResult};
 
-use super::progress::Progress;
-use super::{explain, rejects, versions};
-use crate::args::{Caller, Output};
+use super::progress::ImportProgressBar;
+use super::{rejects, user_error, versions};
+use crate::args::{ClientArgs, Output};
 use crate::output;
 
-/// Bad lines that are printed before the rest is only counted.
-const BAD_LINES_SHOWN: usize = 20;
+/// Further invalid lines are only counted.
+const MAX_BAD_LINES_SHOWN: usize = 20;
 
 /// Arguments of `dnc import`.
 #[derive(clap::Args)]
-pub struct Import {
+pub struct ListImportArgs {
     /// List files, plain or zipped: National DNC Registry downloads (flat text, XML or change lists), one number per
     /// line, CSV, Excel (.xlsx) or vCard.
     #[arg(value_name = "FILE", required = true)]
@@ -77,66 +77,73 @@ pub struct Import {
     #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
     national_digits: u32,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
-/// Sends the files and shows what becomes of them.
-pub fn run(asked: Import) -> crate::Run {
+/// Uploads the files and prints the result.
+pub fn run(args: ListImportArgs) -> crate::CommandFuture {
     Box::pin(async move {
-        let total_bytes = total_bytes(&asked.files)?;
-        if let Some(path) = &asked.rejects {
-            rejects::prepare(path, &asked.files)?;
+        let total_bytes = total_bytes(&args.files)?;
+        if let Some(path) = &args.rejects {
+            rejects::prepare(path, &args.files)?;
         }
         let header = ImportHeader {
-            registry: asked.registry.clone(),
-            list_date: asked.list_date.clone(),
-            covers: asked.covers.clone(),
-            covers_everywhere: asked.everywhere,
-            max_bad_lines: asked.max_bad_lines,
+            registry: args.registry.clone(),
+            list_date: args.list_date.clone(),
+            covers: args.covers.clone(),
+            covers_everywhere: args.everywhere,
+            max_bad_lines: args.max_bad_lines,
             total_bytes,
-            format: asked.format.clone(),
-            mapping: asked.mapping.as_deref().map(read_mapping).transpose()?.unwrap_or_default(),
-            csv_column: asked.csv_column.clone(),
-            default_country: asked.default_country,
-            national_digits: asked.national_digits,
-            force: asked.force,
-            add: asked.add,
-            remove: asked.remove,
-            confirm_unchanged: asked.confirm_unchanged,
-            dry_run: asked.dry_run,
-            rejects: asked.rejects.is_some(),
+            format: args.format.clone(),
+            mapping: args.mapping.as_deref().map(read_mapping).transpose()?.unwrap_or_default(),
+            csv_column: args.csv_column.clone(),
+            default_country: args.default_country,
+            national_digits: args.national_digits,
+            force: args.force,
+            add: args.add,
+            remove: args.remove,
+            confirm_unchanged: args.confirm_unchanged,
+            dry_run: args.dry_run,
+            rejects: args.rejects.is_some(),
         };
-        let client = super::client(&asked.caller)?;
-        let progress = Progress::new(total_bytes);
-        let result = client.import(header.clone(), &asked.files, |now| progress.show(&now)).await;
+        let client = super::connect(&args.client_args)?;
+        let progress = ImportProgressBar::new(total_bytes);
+        let result = client.import(header.clone(), &args.files, |event| progress.update(&event)).await;
         progress.finish();
-        if let Some(path) = &asked.rejects {
+        if let Some(path) = &args.rejects {
             match &result {
-                Ok(done) => write_rejects(path, done)?,
-                Err(why) => rejects_of_refused(&client, why, header, &asked.files, path).await,
+                Ok(imported) => write_rejects(path, imported)?,
+                Err(error) => write_rejects_after_failure(&client, error, header, &args.files, path).await,
             }
         }
-        let result = result.inspect_err(versions::note_failure).map_err(explain).context("import failed")?;
-        match asked.caller.output {
+        let result =
+            result.inspect_err(versions::print_failure_details).map_err(user_error).context("import failed")?;
+        match args.client_args.output {
             Output::Json | Output::Jsonl => output::json(&result)?,
-            Output::Text => text(&result)?,
+            Output::Text => print_result(&result)?,
         }
         Ok(ExitCode::SUCCESS)
     })
 }
 
-/// The lines for which a load was refused: they are read once more, and nothing is loaded.
-async fn rejects_of_refused(client: &Client, why: &Error, header: ImportHeader, files: &[PathBuf], path: &Path) {
-    if why.import_failure().is_none_or(|failure| failure.bad_lines.is_empty()) {
+/// If an import failed because of invalid lines, repeats it as a dry run to write those lines to `path`.
+async fn write_rejects_after_failure(
+    client: &Client,
+    error: &Error,
+    header: ImportHeader,
+    files: &[PathBuf],
+    path: &Path,
+) {
+    if error.import_failure().is_none_or(|failure| failure.bad_lines.is_empty()) {
         return;
     }
-    let again = ImportHeader { dry_run: true, force: false, max_bad_lines: u32::MAX, ..header };
-    let written = match client.import(again, files, |_| {}).await {
-        Ok(read) => write_rejects(path, &read),
-        Err(why) => Err(explain(why)),
+    let dry_run = ImportHeader { dry_run: true, force: false, max_bad_lines: u32::MAX, ..header };
+    let written = match client.import(dry_run, files, |_| {}).await {
+        Ok(result) => write_rejects(path, &result),
+        Err(error) => Err(user_error(error)),
     };
-    if let Err(why) = written {
-        output::note(format_args!("failed to write the rejects file: {why:#}"));
+    if let Err(error) = written {
+        output::note(format_args!("failed to write the rejects file: {error:#}"));
     }
 }
 
@@ -145,11 +152,11 @@ fn write_rejects(path: &Path, result: &ImportResult) -> Result<()> {
         rejects::create(path)?
             .write_all(result.rejects.as_bytes())
             .with_context(|| format!("cannot write {}", path.display()))?;
-        let cut = match result.rejects_left_out {
+        let omitted_note = match result.rejects_left_out {
             0 => String::new(),
             more => format!("; {} more were omitted (size limit or different columns)", output::thousands(more)),
         };
-        output::note(format_args!("wrote the rejected lines to {}{cut}", path.display()));
+        output::note(format_args!("wrote the rejected lines to {}{omitted_note}", path.display()));
     } else if result.rejects_left_out > 0 {
         output::note("the rejected lines are too long for the rejects file; find them by their line numbers");
     }
@@ -160,7 +167,7 @@ fn read_mapping(path: &Path) -> Result<String> {
     std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))
 }
 
-/// Sum of the files' sizes; an error for what is no file, before anything is sent.
+/// Returns the total size of the files. Fails if a path is not a regular file, before anything is uploaded.
 fn total_bytes(files: &[PathBuf]) -> Result<u64> {
     let mut total = 0;
     for path in files {
@@ -171,16 +178,16 @@ fn total_bytes(files: &[PathBuf]) -> Result<u64> {
     Ok(total)
 }
 
-fn text(result: &ImportResult) -> Result<()> {
-    let shown = output::thousands;
-    for bad in result.bad_lines.iter().take(BAD_LINES_SHOWN) {
+fn print_result(result: &ImportResult) -> Result<()> {
+    let thousands = output::thousands;
+    for bad in result.bad_lines.iter().take(MAX_BAD_LINES_SHOWN) {
         output::line(crate::advice::bad_line(bad))?;
     }
-    if result.failed > BAD_LINES_SHOWN as u64 {
-        output::line(format_args!("bad lines: {} total", shown(result.failed)))?;
+    if result.failed > MAX_BAD_LINES_SHOWN as u64 {
+        output::line(format_args!("bad lines: {} total", thousands(result.failed)))?;
     }
     if result.kept_additions > 0 {
-        output::line(format_args!("kept {} numbers that were added with --add", shown(result.kept_additions)))?;
+        output::line(format_args!("kept {} numbers that were added with --add", thousands(result.kept_additions)))?;
     }
     for file in &result.files {
         let covers = if file.covers.is_empty() { "everything".to_owned() } else { file.covers.join(", ") };
@@ -189,7 +196,7 @@ fn text(result: &ImportResult) -> Result<()> {
             file.name,
             file.format,
             file.list_date,
-            shown(file.numbers)
+            thousands(file.numbers)
         ))?;
         if !file.read_as.is_empty() {
             output::line(format_args!("  read as: {}", file.read_as))?;
@@ -199,25 +206,25 @@ fn text(result: &ImportResult) -> Result<()> {
         output::line(format_args!("note: {note}"))?;
     }
     if result.dry_run {
-        return foreseen(result);
+        return print_dry_run(result);
     }
     output::line(format_args!(
         "{} version {} is active as of revision {}: {} numbers, {} added, {} removed, {} unchanged, in {:.1} s{}",
         result.registry,
         result.version,
         result.revision,
-        shown(result.numbers),
-        shown(result.added),
-        shown(result.dropped),
-        shown(result.unchanged),
+        thousands(result.numbers),
+        thousands(result.added),
+        thousands(result.dropped),
+        thousands(result.unchanged),
         result.duration_ms as f64 / 1_000.0,
         if result.forced { ", forced" } else { "" }
     ))?;
     result.objections.iter().try_for_each(|objection| output::line(format_args!("forced: {}", objection.message)))
 }
 
-/// What a load would do.
-fn foreseen(result: &ImportResult) -> Result<()> {
+/// Prints what the import would change.
+fn print_dry_run(result: &ImportResult) -> Result<()> {
     for preview in &result.previews {
         output::line(format_args!("preview of {}:", preview.name))?;
         if !preview.header.is_empty() {
@@ -227,15 +234,16 @@ fn foreseen(result: &ImportResult) -> Result<()> {
             output::line(format_args!("  {} {} {}", row.phone_number, row.action, row.at).to_string().trim_end())?;
         }
     }
-    versions::table_of_areas(&result.areas)?;
-    let what = if result.kind == "changes" { "changes" } else { "numbers" };
+    versions::print_area_changes(&result.areas)?;
+    let unit = if result.kind == "changes" { "changes" } else { "numbers" };
     for objection in &result.objections {
         output::line(format_args!("failed safety check: {}: {}", objection.message, objection.remedy))?;
     }
     crate::advice::instead_of_force(&result.objections).into_iter().try_for_each(output::line)?;
-    let held = if result.objections.is_empty() { "" } else { "; this version would be held unless you pass --force" };
+    let hold_note =
+        if result.objections.is_empty() { "" } else { "; this version would be held unless you pass --force" };
     output::line(format_args!(
-        "dry run: {} {what} read for {}, nothing was changed{held}",
+        "dry run: {} {unit} read for {}, nothing was changed{hold_note}",
         output::thousands(result.processed),
         result.registry
     ))
@@ -246,7 +254,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_that_is_not_there_is_named() {
+    fn error_names_the_missing_file() {
         let missing = PathBuf::from("no/such/file.txt");
         let error = format!("{:#}", total_bytes(&[missing]).unwrap_err());
         assert!(error.contains("no/such/file.txt"), "{error}");

@@ -1,12 +1,13 @@
-//! What callers do: check, import, registries, rules, suppressions, exemptions, erasure, tenants, the cluster. Each is a call of the public API and a way to print its answer.
+//! The client commands of `dnc`, one module each. A command calls the public API and prints the response.
 //!
-//! Nothing here knows more than any other caller could: routers decide, and retries follow the documented policy of
-//! `dnc_client`. Start at the file of the command.
+//! The commands have no more information than any other client: routers make the decisions, and retries follow the
+//! documented policy of `dnc_client`.
 
 #![allow(missing_docs, reason = "clap would show the comments as help text")]
 
 pub mod advice;
 pub mod args;
+pub mod atomic_output;
 pub mod audit;
 pub mod backup;
 mod bar;
@@ -41,19 +42,18 @@ pub mod sync;
 pub mod tenant;
 pub mod versions;
 pub mod webhook;
-pub mod whole;
 
 use anyhow::Result;
 use dnc_client::{Client, Error};
 use tonic::Code;
 
-use crate::args::Caller;
+use crate::args::ClientArgs;
 use crate::connection::Connection;
 
 /// A command in progress. It is boxed so that its code is compiled in this crate, and not again with the servers.
-pub type Run = futures::future::LocalBoxFuture<'static, Result<std::process::ExitCode>>;
+pub type CommandFuture = futures::future::LocalBoxFuture<'static, Result<std::process::ExitCode>>;
 
-/// A router's rejection of a request. Decide by its code; the message is for people.
+/// A router's rejection of a request. Branch on its code: the message is only for display.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
 pub struct Rejection {
@@ -62,32 +62,32 @@ pub struct Rejection {
     message: String,
 }
 
-/// A client of the caller's routers, calling for its tenant and with its key.
-pub fn client(caller: &Caller) -> Result<Client> {
-    Connection::of(caller)?.open(caller.connect_limit)
+/// Connects to the configured routers, with the configured tenant and API key.
+pub fn connect(client_args: &ClientArgs) -> Result<Client> {
+    Connection::from_args(client_args)?.open(client_args.connect_limit)
 }
 
-/// A text that keeps to its cell of a table.
-pub fn plain(text: &str) -> String {
+/// Makes `text` safe for a table cell: control characters become spaces, and an empty string becomes `-`.
+pub fn sanitize(text: &str) -> String {
     if text.is_empty() {
         return "-".into();
     }
     text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect()
 }
 
-/// What a person is told of a failed call. Where the request was at fault the router says what is wrong with it, and the
-/// name of the status adds nothing to that.
-pub fn explain(error: Error) -> anyhow::Error {
+/// Converts a failed call into an error for the user. If the request was at fault, only the router's message is shown,
+/// because the status name adds nothing.
+pub fn user_error(error: Error) -> anyhow::Error {
     match &error {
-        Error::Status(status) if is_refusal(status.code()) => {
-            let message = error.diagnostic().as_ref().map_or_else(|| status.message().to_owned(), advice::text);
+        Error::Status(status) if is_rejection(status.code()) => {
+            let message = error.diagnostic().as_ref().map_or_else(|| status.message().to_owned(), advice::render);
             Rejection { code: status.code(), message }.into()
         }
         _ => error.into(),
     }
 }
 
-fn is_refusal(code: Code) -> bool {
+fn is_rejection(code: Code) -> bool {
     matches!(
         code,
         Code::InvalidArgument
@@ -107,10 +107,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refusal_is_told_in_the_words_of_the_router() {
-        let refused = explain(Status::not_found("there is no registry of this name").into());
-        assert_eq!(refused.to_string(), "there is no registry of this name");
-        let failed = explain(Status::unavailable("nobody is there").into()).to_string();
+    fn rejection_shows_only_the_router_message() {
+        let rejected = user_error(Status::not_found("there is no registry of this name").into());
+        assert_eq!(rejected.to_string(), "there is no registry of this name");
+        let failed = user_error(Status::unavailable("nobody is there").into()).to_string();
         assert!(failed.contains("unavailable") && failed.contains("nobody is there"), "{failed}");
     }
 }

@@ -11,33 +11,33 @@ use dnc_client::Client;
 use tonic::Code;
 
 use crate::Rejection;
-use crate::args::Caller;
+use crate::args::ClientArgs;
 use crate::connection::Connection;
 
-/// Time to list the names that there are.
-const LIMIT: Duration = Duration::from_secs(1);
-/// How alike a name must be to be offered, from 0 to 1.
-const ALIKE: f64 = 0.6;
-/// How many names are listed where none is alike.
-const LISTED: usize = 8;
-const NO_NAMES: [&str; 2] = ["everything", "nothing"];
+/// The timeout for connecting, and for listing the existing names.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
+/// The similarity, from 0 to 1, that a name needs to be suggested.
+const MIN_SIMILARITY: f64 = 0.6;
+/// If no name is similar, all names are listed, unless there are more than this.
+const MAX_LISTED_NAMES: usize = 8;
+const KEYWORDS: [&str; 2] = ["everything", "nothing"];
 
-/// What has a name.
+/// A kind of resource that arguments refer to by name.
 #[derive(Clone, Copy)]
-enum Kind {
+enum ResourceKind {
     Registry,
     Tenant,
     Webhook,
 }
 
-/// The error of a command, with the name that does not exist if an argument has one.
-pub async fn explained(error: Error, typed: &ArgMatches) -> Error {
+/// Adds a hint to a command's error if an argument names a resource that does not exist.
+pub async fn add_hint(error: Error, arg_matches: &ArgMatches) -> Error {
     let code = error.downcast_ref::<Rejection>().map(|rejection| rejection.code);
     if !matches!(code, Some(Code::NotFound | Code::InvalidArgument)) {
         return error;
     }
-    for kind in [Kind::Tenant, Kind::Registry, Kind::Webhook] {
-        let Some(hint) = unknown_name(kind, typed).await else { continue };
+    for kind in [ResourceKind::Tenant, ResourceKind::Registry, ResourceKind::Webhook] {
+        let Some(hint) = unknown_name(kind, arg_matches).await else { continue };
         return match code {
             Some(Code::NotFound) if error.chain().count() == 1 => anyhow!(hint),
             Some(Code::NotFound) => anyhow!("{error}: {hint}"),
@@ -49,65 +49,71 @@ pub async fn explained(error: Error, typed: &ArgMatches) -> Error {
 }
 
 /// A message about the first argument that names a `kind` that the router does not list.
-async fn unknown_name(kind: Kind, typed: &ArgMatches) -> Option<String> {
-    let (command, _) = typed.subcommand()?;
-    let (action, flags) = std::iter::successors(typed.subcommand(), |(_, flags)| flags.subcommand()).last()?;
+async fn unknown_name(kind: ResourceKind, arg_matches: &ArgMatches) -> Option<String> {
+    let (command, _) = arg_matches.subcommand()?;
+    let (action, flags) = std::iter::successors(arg_matches.subcommand(), |(_, flags)| flags.subcommand()).last()?;
     let is_new = matches!(action, "create" | "add" | "add-inbound");
-    let own = (command == kind.word() && !is_new).then_some("name");
-    let named = |id: &&str| flags.try_get_many::<String>(id).ok().flatten().into_iter().flatten().cloned();
+    let name_arg = (command == kind.as_str() && !is_new).then_some("name");
+    let values_of = |id: &&str| flags.try_get_many::<String>(id).ok().flatten().into_iter().flatten().cloned();
     // `--holds` and `--requires` take area codes after the name, or a keyword instead of it.
     let name =
-        |text: String| text.split('=').next().map(String::from).filter(|name| !NO_NAMES.contains(&name.as_str()));
-    let mut names: Vec<String> = kind.flags().iter().chain(&own).flat_map(named).filter_map(name).collect();
-    let mut connection = Connection::of(&Caller::from_arg_matches(flags).ok()?).ok()?;
-    if let Kind::Tenant = kind {
+        |text: String| text.split('=').next().map(String::from).filter(|name| !KEYWORDS.contains(&name.as_str()));
+    let mut names: Vec<String> = kind.arg_ids().iter().chain(&name_arg).flat_map(values_of).filter_map(name).collect();
+    let mut connection = Connection::from_args(&ClientArgs::from_arg_matches(flags).ok()?).ok()?;
+    if let ResourceKind::Tenant = kind {
         names.splice(..0, connection.tenant.take());
     }
     // Digits alone are an ID, and 7 or more could be a phone number.
     names.retain(|name| name.bytes().filter(u8::is_ascii_digit).count() < name.len().min(7));
     names.first()?;
-    let known = tokio::time::timeout(LIMIT, kind.names(&connection.open(LIMIT).ok()?)).await.ok()?.ok()?;
-    names.iter().find(|name| !known.contains(name)).map(|name| sentence(kind.word(), name, &known))
+    let existing = tokio::time::timeout(LOOKUP_TIMEOUT, kind.list_names(&connection.open(LOOKUP_TIMEOUT).ok()?))
+        .await
+        .ok()?
+        .ok()?;
+    names.iter().find(|name| !existing.contains(name)).map(|name| not_found_message(kind.as_str(), name, &existing))
 }
 
-/// Says that there is no such thing, and what there is.
-pub fn sentence(what: &str, name: &str, known: &[String]) -> String {
-    let likeness = |other: &String| strsim::normalized_damerau_levenshtein(&name.to_lowercase(), other);
-    let nearest = known.iter().max_by(|one, other| likeness(one).total_cmp(&likeness(other)));
+/// Reports that no `kind` is called `name`, and suggests the closest existing name or lists the choices.
+pub fn not_found_message(kind: &str, name: &str, existing: &[String]) -> String {
+    let similarity = |other: &String| strsim::normalized_damerau_levenshtein(&name.to_lowercase(), other);
+    let nearest = existing.iter().max_by(|candidate, other| similarity(candidate).total_cmp(&similarity(other)));
     let hint = match nearest {
-        Some(nearest) if likeness(nearest) >= ALIKE => format!("; did you mean {nearest:?}?"),
-        Some(_) if known.len() <= LISTED => format!("; choose from: {}", known.join(", ")),
-        Some(_) => format!("; see `dnc {what} list`"),
+        Some(nearest) if similarity(nearest) >= MIN_SIMILARITY => format!("; did you mean {nearest:?}?"),
+        Some(_) if existing.len() <= MAX_LISTED_NAMES => format!("; choose from: {}", existing.join(", ")),
+        Some(_) => format!("; see `dnc {kind} list`"),
         None => String::new(),
     };
-    format!("there is no {what} {name:?}{hint}")
+    format!("there is no {kind} {name:?}{hint}")
 }
 
-// === impl Kind ===
+// === impl ResourceKind ===
 
-impl Kind {
-    fn word(self) -> &'static str {
+impl ResourceKind {
+    fn as_str(self) -> &'static str {
         match self {
-            Kind::Registry => "registry",
-            Kind::Tenant => "tenant",
-            Kind::Webhook => "webhook",
+            ResourceKind::Registry => "registry",
+            ResourceKind::Tenant => "tenant",
+            ResourceKind::Webhook => "webhook",
         }
     }
 
-    /// The arguments that name one in any command. `--tenant` is the connection's.
-    fn flags(self) -> &'static [&'static str] {
+    /// The IDs of the arguments that name this kind of resource in any command. `--tenant` is read from the connection
+    /// instead.
+    fn arg_ids(self) -> &'static [&'static str] {
         match self {
-            Kind::Registry => &["registry", "holds", "requires", "drops", "declines"],
-            Kind::Tenant => &["owner"],
-            Kind::Webhook => &[],
+            ResourceKind::Registry => &["registry", "holds", "requires", "drops", "declines"],
+            ResourceKind::Tenant => &["owner"],
+            ResourceKind::Webhook => &[],
         }
     }
 
-    async fn names(self, client: &Client) -> Result<Vec<String>, dnc_client::Error> {
+    async fn list_names(self, client: &Client) -> Result<Vec<String>, dnc_client::Error> {
         Ok(match self {
-            Kind::Registry => client.list_registries().await?.registries.into_iter().map(|one| one.name).collect(),
-            Kind::Tenant => client.list_tenants().await?.tenants.into_iter().map(|one| one.name).collect(),
-            Kind::Webhook => client.webhooks().await?.webhooks.into_iter().map(|one| one.name).collect(),
+            ResourceKind::Registry => {
+                client.list_registries().await?.registries.into_iter().map(|item| item.name).collect()
+            }
+            ResourceKind::Tenant => client.list_tenants().await?.tenants.into_iter().map(|item| item.name).collect(),
+            ResourceKind::Webhook => client.webhooks().await?.webhooks.into_iter().map(|item| item.name).collect(),
         })
     }
 }
@@ -117,10 +123,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_offered_only_if_it_is_alike() {
-        let known = ["federal".to_owned(), "internal".to_owned()];
-        assert_eq!(sentence("registry", "Federl", &known), r#"there is no registry "Federl"; did you mean "federal"?"#);
-        assert_eq!(sentence("registry", "tx", &known), r#"there is no registry "tx"; choose from: federal, internal"#);
-        assert_eq!(sentence("registry", "tx", &[]), r#"there is no registry "tx""#);
+    fn suggests_only_similar_names() {
+        let existing = ["federal".to_owned(), "internal".to_owned()];
+        assert_eq!(
+            not_found_message("registry", "Federl", &existing),
+            r#"there is no registry "Federl"; did you mean "federal"?"#
+        );
+        assert_eq!(
+            not_found_message("registry", "tx", &existing),
+            r#"there is no registry "tx"; choose from: federal, internal"#
+        );
+        assert_eq!(not_found_message("registry", "tx", &[]), r#"there is no registry "tx""#);
     }
 }

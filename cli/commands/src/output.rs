@@ -1,4 +1,4 @@
-//! Printing: answers on stdout, errors on stderr. A reader that has gone (`dnc check ... | head`) is no error.
+//! Prints results on stdout, and errors and notes on stderr. A broken pipe (`dnc check ... | head`) is not an error.
 
 use std::fmt::Display;
 use std::fs::{File, OpenOptions};
@@ -15,36 +15,36 @@ use serde::Serialize;
 
 use crate::args::Output;
 
-/// Exit code of a command that could not do what it was asked.
-pub const FAILED: u8 = 2;
+/// The exit code of a command that failed.
+pub const EXIT_FAILED: u8 = 2;
 
-/// Whether a file goes to stdout, and must not be mixed with what is said of it.
-static STDOUT_IS_A_FILE: AtomicBool = AtomicBool::new(false);
+/// Set when an output file is written to stdout, so that messages do not get mixed into it.
+static STDOUT_CLAIMED: AtomicBool = AtomicBool::new(false);
 
-/// Whether this name of a file to write means stdout. If so, answers go to stderr from here on.
-pub fn takes_stdout(path: &Path) -> bool {
+/// Returns whether the output path is `-` (stdout). If so, all later messages go to stderr.
+pub fn claim_if_stdout(path: &Path) -> bool {
     let is_stdout = path.as_os_str() == "-";
-    STDOUT_IS_A_FILE.fetch_or(is_stdout, Ordering::Relaxed);
+    STDOUT_CLAIMED.fetch_or(is_stdout, Ordering::Relaxed);
     is_stdout
 }
 
 /// Opens a file to write, or stdout for `-`.
-pub fn open(path: &Path, how: &OpenOptions) -> io::Result<File> {
-    if takes_stdout(path) { io::stdout().as_fd().try_clone_to_owned().map(File::from) } else { how.open(path) }
+pub fn open(path: &Path, options: &OpenOptions) -> io::Result<File> {
+    if claim_if_stdout(path) { io::stdout().as_fd().try_clone_to_owned().map(File::from) } else { options.open(path) }
 }
 
 /// Prints a line on stdout.
 pub fn line(text: impl Display) -> Result<()> {
-    if STDOUT_IS_A_FILE.load(Ordering::Relaxed) {
+    if STDOUT_CLAIMED.load(Ordering::Relaxed) {
         note(text);
         return Ok(());
     }
-    unless_gone(writeln!(io::stdout().lock(), "{text}"))
+    ignore_broken_pipe(writeln!(io::stdout().lock(), "{text}"))
 }
 
 /// Prints a line on stderr.
 pub fn note(text: impl Display) {
-    // Nobody is left to tell if this fails.
+    // There is nowhere to report a failure to write to stderr.
     let _ = writeln!(io::stderr().lock(), "{text}");
 }
 
@@ -58,32 +58,32 @@ pub fn json(value: &impl Serialize) -> Result<()> {
     line(serde_json::to_string(value)?)
 }
 
-/// Prints an answer that is a list for programs: whole, or each of its items on a line.
-pub fn list(how: Output, whole: &impl Serialize, items: &[impl Serialize]) -> Result<()> {
-    if how == Output::Jsonl { items.iter().try_for_each(json) } else { json(whole) }
+/// Prints a list as JSON: `items` one per line for JSON Lines, and otherwise the whole `document`.
+pub fn list(format: Output, document: &impl Serialize, items: &[impl Serialize]) -> Result<()> {
+    if format == Output::Jsonl { items.iter().try_for_each(json) } else { json(document) }
 }
 
-/// A verdict in its colour, where a terminal shows it and NO_COLOR is not set.
-pub fn verdict(word: &str) -> String {
-    let word = match word {
-        "CLEAR" => console::style(word).green(),
-        "LISTED" => console::style(word).red(),
-        "UNKNOWN" => console::style(word).yellow(),
-        _ => return word.into(),
+/// Colors a verdict, if the terminal supports color and `NO_COLOR` is not set.
+pub fn verdict(name: &str) -> String {
+    let name = match name {
+        "CLEAR" => console::style(name).green(),
+        "LISTED" => console::style(name).red(),
+        "UNKNOWN" => console::style(name).yellow(),
+        _ => return name.into(),
     };
-    word.bold().to_string()
+    name.bold().to_string()
 }
 
-/// Prints why a command failed, and gives its exit code.
+/// Prints a command's error and returns the failure exit code.
 pub fn fail(error: &anyhow::Error) -> ExitCode {
     note(format_args!("error: {}", crate::advice::error(error)));
-    ExitCode::from(FAILED)
+    ExitCode::from(EXIT_FAILED)
 }
 
-/// Lines up the columns of a table. The last column is left as it is.
-pub fn table(head: &[&str], rows: &[Vec<String>]) -> Result<()> {
-    let (widths, head) = (widths(head, rows), head.iter().map(|name| name.to_string()).collect());
-    for row in std::iter::once(&head).chain(rows) {
+/// Prints a table with aligned columns and no trailing spaces.
+pub fn table(header: &[&str], rows: &[Vec<String>]) -> Result<()> {
+    let (widths, header) = (widths(header, rows), header.iter().map(|name| name.to_string()).collect());
+    for row in std::iter::once(&header).chain(rows) {
         let pad = |(cell, width): (&String, &usize)| {
             console::pad_str(cell, *width, console::Alignment::Left, None).into_owned()
         };
@@ -92,23 +92,23 @@ pub fn table(head: &[&str], rows: &[Vec<String>]) -> Result<()> {
     Ok(())
 }
 
-/// How wide each column of a table is on a screen.
-pub fn widths(head: &[&str], rows: &[Vec<String>]) -> Vec<usize> {
+/// Returns the display width of each column.
+pub fn widths(header: &[&str], rows: &[Vec<String>]) -> Vec<usize> {
     let widest = |(column, name): (usize, &&str)| {
         rows.iter().filter_map(|row| row.get(column)).map(|cell| measure_text_width(cell)).fold(name.len(), usize::max)
     };
-    head.iter().enumerate().map(widest).collect()
+    header.iter().enumerate().map(widest).collect()
 }
 
-/// Lines up names and their values.
+/// Prints one name and value per line, with the values aligned.
 pub fn fields<'a>(fields: impl IntoIterator<Item = (&'a str, String)>) -> Result<()> {
     let fields: Vec<_> = fields.into_iter().collect();
     let width = fields.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
     fields.iter().try_for_each(|(name, value)| line(format_args!("{name:width$}  {value}")))
 }
 
-fn unless_gone(written: io::Result<()>) -> Result<()> {
-    match written {
+fn ignore_broken_pipe(result: io::Result<()>) -> Result<()> {
+    match result {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
         other => Ok(other?),
     }

@@ -1,20 +1,20 @@
-//! What a search finds, a page at a time.
+//! Fetches and prints paginated search results.
 
 use anyhow::{Context, Result};
 use dnc_client::Error;
 use serde::Serialize;
 use serde_json::json;
 
-use super::explain;
+use super::user_error;
 use crate::args::Output;
 use crate::output;
 
-/// Entries of one page while all are asked for.
-pub const PAGE: u32 = 1_000;
+/// The page size for fetching all results.
+pub const PAGE_SIZE: u32 = 1_000;
 
-/// How much of what is found is shown.
+/// The pagination flags.
 #[derive(clap::Args)]
-pub struct Pages {
+pub struct PagingArgs {
     /// Number of results to show, 1 to 1000.
     #[arg(long, value_name = "N", default_value_t = 100, conflicts_with = "all")]
     limit: u32,
@@ -26,33 +26,36 @@ pub struct Pages {
     all: bool,
 }
 
-// === impl Pages ===
+// === impl PagingArgs ===
 
-impl Pages {
-    /// Shows what is found. `ask` gives so many entries behind a cursor, and the next cursor; `what` names them in JSON.
-    pub async fn show<T: Serialize>(
+impl PagingArgs {
+    /// Prints one page, or all pages with `--all`.
+    ///
+    /// `fetch_page` takes a limit and a cursor, and returns the items and the next cursor. `json_key` is the key of the
+    /// items in JSON output.
+    pub async fn print<T: Serialize>(
         self,
-        how: Output,
-        what: &str,
-        ask: impl AsyncFn(u32, String) -> Result<(Vec<T>, String), Error>,
-        table: impl Fn(&[T]) -> Result<()>,
+        format: Output,
+        json_key: &str,
+        fetch_page: impl AsyncFn(u32, String) -> Result<(Vec<T>, String), Error>,
+        print_table: impl Fn(&[T]) -> Result<()>,
     ) -> Result<()> {
         let mut cursor = self.cursor;
         loop {
-            let limit = if self.all { PAGE } else { self.limit };
-            let (found, next) = ask(limit, cursor).await.map_err(explain).context("search failed")?;
-            match how {
+            let limit = if self.all { PAGE_SIZE } else { self.limit };
+            let (items, next) = fetch_page(limit, cursor).await.map_err(user_error).context("search failed")?;
+            match format {
                 Output::Json | Output::Jsonl => {
-                    let page = json!({ what: found, "cursor": Some(&next).filter(|next| !next.is_empty()) });
-                    output::list(how, &page, &found)?;
+                    let page = json!({ json_key: items, "cursor": Some(&next).filter(|next| !next.is_empty()) });
+                    output::list(format, &page, &items)?;
                 }
-                Output::Text => table(&found)?,
+                Output::Text => print_table(&items)?,
             }
             if next.is_empty() {
                 return Ok(());
             }
             if !self.all {
-                if how != Output::Json {
+                if format != Output::Json {
                     output::note(format_args!("more results are available; continue with --cursor {next}"));
                 }
                 return Ok(());

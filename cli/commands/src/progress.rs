@@ -1,4 +1,4 @@
-//! The progress of an import, on stderr while that is a terminal.
+//! The progress bar of an import. It draws on stderr, and only if that is a terminal.
 
 use std::sync::Mutex;
 
@@ -7,59 +7,59 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::output;
 
-/// A bar that begins anew with each phase, since each counts in a unit of its own.
-pub struct Progress {
+/// A progress bar that restarts with each phase, because the phases count in different units.
+pub struct ImportProgressBar {
     bar: ProgressBar,
     phase: Mutex<ImportPhase>,
 }
 
-impl Progress {
-    /// A bar for the first phase, in bytes.
+impl ImportProgressBar {
+    /// Creates a bar for the first phase, which counts uploaded bytes.
     pub fn new(total_bytes: u64) -> Self {
         // Draws nothing unless stderr is a terminal.
         let bar = ProgressBar::new(total_bytes);
         let progress = Self { bar, phase: Mutex::new(ImportPhase::Unspecified) };
-        progress.begin(ImportPhase::Receiving);
+        progress.enter_phase(ImportPhase::Receiving);
         progress
     }
 
-    /// Shows how far the import has come.
-    pub fn show(&self, now: &ImportProgress) {
-        self.begin(now.phase());
-        if now.total > 0 {
-            self.bar.set_length(now.total);
+    /// Applies a progress event.
+    pub fn update(&self, event: &ImportProgress) {
+        self.enter_phase(event.phase());
+        if event.total > 0 {
+            self.bar.set_length(event.total);
         }
-        self.bar.set_position(now.done);
-        if now.numbers > 0 {
-            self.bar.set_message(format!("{} numbers", output::thousands(now.numbers)));
+        self.bar.set_position(event.done);
+        if event.numbers > 0 {
+            self.bar.set_message(format!("{} numbers", output::thousands(event.numbers)));
         }
     }
 
-    /// Takes the bar away.
+    /// Clears the bar.
     pub fn finish(&self) {
         self.bar.finish_and_clear();
     }
 
-    fn begin(&self, phase: ImportPhase) {
-        let mut current = self.phase.lock().expect("nobody panics while holding it");
+    fn enter_phase(&self, phase: ImportPhase) {
+        let mut current = self.phase.lock().expect("the lock is not poisoned");
         if *current == phase {
             return;
         }
         *current = phase;
-        let counted = match phase {
+        let counters = match phase {
             ImportPhase::Receiving | ImportPhase::Reading => "{bytes}/{total_bytes}  {bytes_per_sec}",
             _ => "{human_pos}/{human_len}  {per_sec}",
         };
-        let template = format!("{{prefix:10}} [{{bar:30}}] {counted}  {{eta}} left  {{msg}}");
-        let style = ProgressStyle::with_template(&template).expect("the template is right");
+        let template = format!("{{prefix:10}} [{{bar:30}}] {counters}  {{eta}} left  {{msg}}");
+        let style = ProgressStyle::with_template(&template).expect("the template is valid");
         self.bar.set_style(style.progress_chars("=> "));
-        self.bar.set_prefix(word(phase));
-        // Draws, so it comes last; rate and time left are those of the phase.
+        self.bar.set_prefix(phase_label(phase));
+        // Restart the rate and ETA for the new phase. This redraws the bar, so it must come last.
         self.bar.reset();
     }
 }
 
-fn word(phase: ImportPhase) -> &'static str {
+fn phase_label(phase: ImportPhase) -> &'static str {
     match phase {
         ImportPhase::Unspecified => "working",
         ImportPhase::Receiving => "sending",
@@ -75,8 +75,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_phase_can_be_shown() {
-        let progress = Progress::new(100);
+    fn every_phase_has_a_valid_template() {
+        let progress = ImportProgressBar::new(100);
         for phase in [
             ImportPhase::Receiving,
             ImportPhase::Reading,
@@ -84,7 +84,7 @@ mod tests {
             ImportPhase::Sealing,
             ImportPhase::Activating,
         ] {
-            progress.show(&ImportProgress { phase: phase.into(), done: 1, total: 2, numbers: 3 });
+            progress.update(&ImportProgress { phase: phase.into(), done: 1, total: 2, numbers: 3 });
         }
         progress.finish();
     }

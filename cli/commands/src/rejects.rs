@@ -1,4 +1,5 @@
-//! The file of lines that did not load: they hold personal data, so only its owner can read it.
+//! The `--rejects` file, which receives the lines that failed to import. They contain personal data, so only the file's
+//! owner can read it.
 
 use std::fs::{File, OpenOptions};
 use std::io::{BufWriter, Write};
@@ -10,11 +11,13 @@ use dnc_optouts::file::RejectTable;
 
 use crate::output;
 
-/// Before anything is done: fails if the file cannot be written, and deletes the rows of an earlier run.
-pub fn prepare(path: &Path, read: &[PathBuf]) -> Result<()> {
-    check(path, read)?;
-    // Standard output, a device or a link is not ours to delete.
-    if output::takes_stdout(path) || path.symlink_metadata().is_ok_and(|it| !it.is_file() && !it.is_dir()) {
+/// Call this before an import starts. Fails if the file cannot be written, and deletes the rows of an earlier run.
+pub fn prepare(path: &Path, inputs: &[PathBuf]) -> Result<()> {
+    ensure_not_input(path, inputs)?;
+    // Never delete stdout, a device or a symlink.
+    if output::claim_if_stdout(path)
+        || path.symlink_metadata().is_ok_and(|metadata| !metadata.is_file() && !metadata.is_dir())
+    {
         return Ok(());
     }
     create(path)?;
@@ -23,18 +26,18 @@ pub fn prepare(path: &Path, read: &[PathBuf]) -> Result<()> {
     Ok(())
 }
 
-/// Refuses to write over a file that is read.
-fn check(path: &Path, read: &[PathBuf]) -> Result<()> {
-    if output::takes_stdout(path) {
+/// Fails if writing to `path` would overwrite an input file.
+fn ensure_not_input(path: &Path, inputs: &[PathBuf]) -> Result<()> {
+    if output::claim_if_stdout(path) {
         return Ok(());
     }
-    let Ok(there) = path.canonicalize() else { return Ok(()) };
-    let is_read = read.iter().any(|file| file.canonicalize().is_ok_and(|file| file == there));
-    ensure!(!is_read, "{} is an input file; choose another file for --rejects", path.display());
+    let Ok(canonical) = path.canonicalize() else { return Ok(()) };
+    let is_input = inputs.iter().any(|file| file.canonicalize().is_ok_and(|file| file == canonical));
+    ensure!(!is_input, "{} is an input file; choose another file for --rejects", path.display());
     Ok(())
 }
 
-/// The file, empty.
+/// Creates or truncates the file.
 pub fn create(path: &Path) -> Result<File> {
     output::open(path, OpenOptions::new().write(true).create(true).truncate(true).mode(0o600))
         .with_context(|| format!("cannot write {}", path.display()))
@@ -81,22 +84,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_unwritable_path_fails_first_and_the_rows_of_an_earlier_run_are_deleted() {
-        let folder = tempfile::tempdir().unwrap();
-        assert!(prepare(&folder.path().join("missing/rejects.csv"), &[]).is_err());
-        let path = folder.path().join("rejects.csv");
+    fn prepare_rejects_unwritable_path_and_deletes_old_rows() {
+        let dir = tempfile::tempdir().unwrap();
+        assert!(prepare(&dir.path().join("missing/rejects.csv"), &[]).is_err());
+        let path = dir.path().join("rejects.csv");
         std::fs::write(&path, "old rows").unwrap();
         prepare(&path, &[]).unwrap();
         assert!(!path.exists());
     }
 
     #[test]
-    fn a_file_that_is_read_is_not_written_over() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("list.csv");
-        assert!(check(&path, std::slice::from_ref(&path)).is_ok(), "there is none yet");
+    fn input_file_is_not_overwritten() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("list.csv");
+        assert!(ensure_not_input(&path, std::slice::from_ref(&path)).is_ok(), "the file does not exist yet");
         create(&path).unwrap();
-        assert!(check(&path, std::slice::from_ref(&path)).is_err());
-        assert!(check(&folder.path().join("other.csv"), &[path]).is_ok());
+        assert!(ensure_not_input(&path, std::slice::from_ref(&path)).is_err());
+        assert!(ensure_not_input(&dir.path().join("other.csv"), &[path]).is_ok());
     }
 }

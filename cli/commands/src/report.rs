@@ -1,4 +1,4 @@
-//! `dnc report` and `dnc stats`: what was checked, and what is held.
+//! `dnc report` (the compliance report for a period) and `dnc stats` (current list sizes and check counts).
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -11,39 +11,39 @@ use dnc_proto::v1::{
 use jiff::civil::Date;
 use jiff::{Span, Timestamp, tz::TimeZone};
 
-use super::whole::Whole;
-use super::{explain, plain};
-use crate::args::{Caller, Output};
+use super::atomic_output::AtomicOutput;
+use super::{sanitize, user_error};
+use crate::args::{ClientArgs, Output};
 use crate::output::{self, thousands};
 
-/// Days that a report is about, today included, unless told.
-const DAYS: i64 = 30;
+/// The default length of a report's period, including its last day.
+const DEFAULT_PERIOD_DAYS: i64 = 30;
 
-/// The days of a report.
+/// The date range of a report.
 #[derive(clap::Args)]
-pub struct Period {
+pub struct PeriodArgs {
     /// First day (UTC), as YYYY-MM-DD (default: 29 days before the end date).
-    #[arg(long, value_name = "DATE", value_parser = crate::args::date)]
+    #[arg(long, value_name = "DATE", value_parser = crate::args::parse_date)]
     start_date: Option<Date>,
     /// Last day (UTC), as YYYY-MM-DD (default: today).
-    #[arg(long, value_name = "DATE", value_parser = crate::args::date)]
+    #[arg(long, value_name = "DATE", value_parser = crate::args::parse_date)]
     end_date: Option<Date>,
 }
 
-impl Period {
-    /// The first and the last day.
+impl PeriodArgs {
+    /// Returns the first and last day as YYYY-MM-DD, with the defaults applied.
     pub fn dates(&self) -> Result<(String, String)> {
         let last = self.end_date.unwrap_or_else(|| Timestamp::now().to_zoned(TimeZone::UTC).date());
-        let first = self.start_date.or(last.checked_sub(Span::new().days(DAYS - 1)).ok());
+        let first = self.start_date.or(last.checked_sub(Span::new().days(DEFAULT_PERIOD_DAYS - 1)).ok());
         Ok((first.context("--end-date is too early; pass --start-date too")?.to_string(), last.to_string()))
     }
 }
 
 /// Arguments of `dnc report`.
 #[derive(clap::Args)]
-pub struct Report {
+pub struct ReportArgs {
     #[command(flatten)]
-    period: Period,
+    period: PeriodArgs,
     /// Combine all tenants. Only the tenant `default` can do this.
     #[arg(long)]
     all_tenants: bool,
@@ -57,7 +57,7 @@ pub struct Report {
     #[arg(long)]
     strict: bool,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
 /// Arguments of `dnc stats`.
@@ -67,62 +67,58 @@ pub struct StatsArgs {
     #[arg(long)]
     all_tenants: bool,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
-/// Shows what was checked in a period.
-pub fn report(asked: Report) -> crate::Run {
+/// Prints the compliance report for a period.
+pub fn report(args: ReportArgs) -> crate::CommandFuture {
     Box::pin(async move {
-        let (start_date, end_date) = asked.period.dates()?;
-        let request = ComplianceRequest {
-            start_date,
-            end_date,
-            all_tenants: asked.all_tenants,
-            audit_time_s: asked.audit_time_s,
-        };
-        let report = super::client(&asked.caller)?
+        let (start_date, end_date) = args.period.dates()?;
+        let request =
+            ComplianceRequest { start_date, end_date, all_tenants: args.all_tenants, audit_time_s: args.audit_time_s };
+        let report = super::connect(&args.client_args)?
             .compliance(request)
             .await
-            .map_err(explain)
+            .map_err(user_error)
             .context("failed to create the report")?;
-        if let Some(file) = &asked.html {
-            let mut page = Whole::create(Some(file.clone()))?;
-            page.write(report_page::page(&report).as_bytes())?;
+        if let Some(file) = &args.html {
+            let mut page = AtomicOutput::create(Some(file.clone()))?;
+            page.write(report_page::render(&report).as_bytes())?;
             page.finish()?;
         }
-        match asked.caller.output {
+        match args.client_args.output {
             Output::Json | Output::Jsonl => output::json(&report)?,
-            Output::Text => show_report(&report)?,
+            Output::Text => print_report(&report)?,
         }
         match &report.audit {
             Some(audit) if !audit.complete => bail!("the report has only check counts: {}", audit.note),
-            Some(audit) if asked.strict && !audit.omissions.is_empty() => {
+            Some(audit) if args.strict && !audit.omissions.is_empty() => {
                 bail!("the report may be incomplete, and --strict is set: {}", audit.note)
             }
-            None if asked.strict => bail!("the report has no audit records, and --strict is set"),
+            None if args.strict => bail!("the report has no audit records, and --strict is set"),
             _ => Ok(ExitCode::SUCCESS),
         }
     })
 }
 
-/// Shows what is held now.
-pub fn stats(asked: StatsArgs) -> crate::Run {
+/// Prints the current list sizes and today's check counts.
+pub fn stats(args: StatsArgs) -> crate::CommandFuture {
     Box::pin(async move {
-        let request = StatsRequest { all_tenants: asked.all_tenants };
-        let stats = super::client(&asked.caller)?
+        let request = StatsRequest { all_tenants: args.all_tenants };
+        let stats = super::connect(&args.client_args)?
             .stats(request)
             .await
-            .map_err(explain)
+            .map_err(user_error)
             .context("failed to read the statistics")?;
-        match asked.caller.output {
+        match args.client_args.output {
             Output::Json | Output::Jsonl => output::json(&stats)?,
-            Output::Text => show_stats(&stats)?,
+            Output::Text => print_stats(&stats)?,
         }
         Ok(ExitCode::SUCCESS)
     })
 }
 
-fn show_report(report: &ComplianceReport) -> Result<()> {
+fn print_report(report: &ComplianceReport) -> Result<()> {
     if let Some(period) = &report.period {
         output::line(format_args!(
             "tenant {}, {} to {} ({} day{})\n",
@@ -168,21 +164,21 @@ fn show_report(report: &ComplianceReport) -> Result<()> {
         let rows: Vec<Vec<String>> = report.sync_history.iter().map(sync_row).collect();
         output::table(&["SYNC", "BY", "STARTED", "STATUS", "ADDED", "REMOVED", "MESSAGE"], &rows)?;
     }
-    report.audit.as_ref().map_or(Ok(()), show_audit)
+    report.audit.as_ref().map_or(Ok(()), print_audit)
 }
 
-fn show_audit(audit: &AuditReport) -> Result<()> {
+fn print_audit(audit: &AuditReport) -> Result<()> {
     for table in report_page::tables(audit) {
         output::line(format_args!("\n{}", table.title))?;
-        let head: Vec<String> = table.head.iter().map(|name| name.to_uppercase()).collect();
+        let header: Vec<String> = table.head.iter().map(|name| name.to_uppercase()).collect();
         let rows: Vec<Vec<String>> =
-            table.rows.iter().map(|row| row.iter().map(|cell| plain(cell)).collect()).collect();
-        output::table(&head.iter().map(String::as_str).collect::<Vec<_>>(), &rows)?;
+            table.rows.iter().map(|row| row.iter().map(|cell| sanitize(cell)).collect()).collect();
+        output::table(&header.iter().map(String::as_str).collect::<Vec<_>>(), &rows)?;
     }
     Ok(())
 }
 
-fn show_stats(stats: &Stats) -> Result<()> {
+fn print_stats(stats: &Stats) -> Result<()> {
     let suppressions = stats.suppressions.unwrap_or_default();
     let filter = stats.filter.unwrap_or_default();
     let mut rows = vec![row("numbers on active lists", stats.total_numbers, None)];
@@ -201,8 +197,8 @@ fn show_stats(stats: &Stats) -> Result<()> {
     output::table(&["LIST", "TYPE", "STATE", "NUMBERS", "VERSION", "OLDEST DATE", "LAST SYNC", "NEXT SYNC"], &rows)
 }
 
-fn row(what: &str, count: u64, share: Option<f64>) -> Vec<String> {
-    vec![what.into(), thousands(count), share.map_or_else(String::new, percent)]
+fn row(label: &str, count: u64, share: Option<f64>) -> Vec<String> {
+    vec![label.into(), thousands(count), share.map_or_else(String::new, percent)]
 }
 
 fn age_row(age: &ListAge) -> Vec<String> {
@@ -268,11 +264,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_list_that_is_too_old_is_told_by_areas_or_as_a_whole() {
+    fn stale_list_is_reported_by_area_or_as_a_whole() {
         let age = |age_days, covers_everywhere, stale_areas| {
             let age =
                 ListAge { age_days, max_age_days: 31, covers_everywhere, stale_areas, areas: 3, ..ListAge::default() };
-            age_row(&age).pop().expect("a column")
+            age_row(&age).pop().expect("the row is not empty")
         };
         assert_eq!(age(Some(40), true, 0), "everywhere");
         assert_eq!(age(Some(31), true, 0), "-");
@@ -280,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn shares_and_times_are_shown_only_where_there_are_any() {
+    fn missing_shares_and_times_are_omitted() {
         assert_eq!(row("x", 1_500, Some(0.125)), ["x", "1,500", "12.50%"]);
         assert_eq!(row("x", 0, None), ["x", "0", ""]);
         assert_eq!((milliseconds(None), milliseconds(Some(1.234))), ("-".into(), "1.23 ms".into()));

@@ -1,13 +1,13 @@
-//! `dnc review`: text replies that may be opt-outs.
+//! `dnc review`: lists and resolves text message replies that may be opt-outs.
 
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use dnc_proto::v1::{ListReviewsRequest, ResolveReviewsRequest, Review};
 
-use super::pages::Pages;
-use super::{client, explain, plain};
-use crate::args::{Caller, Output};
+use super::pages::PagingArgs;
+use super::{connect, sanitize, user_error};
+use crate::args::{ClientArgs, Output};
 use crate::output;
 
 /// Arguments of `dnc review`.
@@ -22,18 +22,18 @@ enum Command {
     /// List the replies that wait for a review, oldest first.
     List {
         #[command(flatten)]
-        pages: Pages,
+        paging: PagingArgs,
         #[command(flatten)]
-        caller: Caller,
+        client_args: ClientArgs,
     },
     /// Record a number's replies as the consumer's opt-outs. This ends its exemptions.
-    Confirm(Decision),
+    Confirm(DecisionArgs),
     /// Decide that a reply is not an opt-out, which lifts its block.
-    Dismiss(Decision),
+    Dismiss(DecisionArgs),
 }
 
 #[derive(clap::Args)]
-struct Decision {
+struct DecisionArgs {
     /// Phone number.
     number: String,
     /// Only the reply with this ID. Repeatable. Required to dismiss if the number has several.
@@ -43,22 +43,22 @@ struct Decision {
     #[arg(long, value_name = "NAME")]
     reviewed_by: String,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
-/// Does what was asked.
-pub fn run(asked: ReviewArgs) -> crate::Run {
+/// Runs the subcommand.
+pub fn run(args: ReviewArgs) -> crate::CommandFuture {
     Box::pin(async move {
-        match asked.command {
-            Command::List { pages, caller } => {
-                let client = client(&caller)?;
-                let ask = async |limit, cursor| {
+        match args.command {
+            Command::List { paging, client_args } => {
+                let client = connect(&client_args)?;
+                let fetch_page = async |limit, cursor| {
                     client
                         .list_reviews(ListReviewsRequest { limit, cursor })
                         .await
                         .map(|page| (page.reviews, page.cursor))
                 };
-                pages.show(caller.output, "reviews", ask, table).await?;
+                paging.print(client_args.output, "reviews", fetch_page, print_table).await?;
             }
             Command::Confirm(decision) => decision.send(true).await?,
             Command::Dismiss(decision) => decision.send(false).await?,
@@ -67,31 +67,31 @@ pub fn run(asked: ReviewArgs) -> crate::Run {
     })
 }
 
-fn table(reviews: &[Review]) -> Result<()> {
+fn print_table(reviews: &[Review]) -> Result<()> {
     if reviews.is_empty() {
         return output::line("no replies are waiting for a review");
     }
-    let row = |it: &Review| {
-        let text = if it.text.is_empty() { "(no readable text)" } else { &it.text };
-        [&it.received_at, &it.phone_number, &it.review_id, text].map(plain).into()
+    let row = |review: &Review| {
+        let text = if review.text.is_empty() { "(no readable text)" } else { &review.text };
+        [&review.received_at, &review.phone_number, &review.review_id, text].map(sanitize).into()
     };
     output::table(&["RECEIVED", "NUMBER", "ID", "TEXT"], &reviews.iter().map(row).collect::<Vec<_>>())
 }
 
-impl Decision {
+impl DecisionArgs {
     async fn send(self, is_opt_out: bool) -> Result<()> {
-        let client = client(&self.caller)?;
+        let client = connect(&self.client_args)?;
         let request =
             ResolveReviewsRequest { phone_number: self.number, review_ids: self.id, reviewed_by: self.reviewed_by };
-        let done =
+        let response =
             if is_opt_out { client.confirm_reviews(request).await } else { client.dismiss_reviews(request).await };
-        let done = done.map_err(explain).context("failed to resolve the review")?;
-        match self.caller.output {
-            Output::Json | Output::Jsonl => output::json(&done),
-            Output::Text if is_opt_out => output::line(format_args!("{} has opted out", done.phone_number)),
+        let response = response.map_err(user_error).context("failed to resolve the review")?;
+        match self.client_args.output {
+            Output::Json | Output::Jsonl => output::json(&response),
+            Output::Text if is_opt_out => output::line(format_args!("{} has opted out", response.phone_number)),
             Output::Text => output::line(format_args!(
                 "dismissed; other opt-outs and lists may still apply to {}",
-                done.phone_number
+                response.phone_number
             )),
         }
     }

@@ -1,12 +1,12 @@
-//! `dnc rollout`: registries come into force at the gate step by step.
+//! `dnc rollout`: phases in the enforcement of a registry at the gate, the endpoint that allows or denies calls.
 
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use dnc_proto::v1::{RegistryRollout, Rollout, SetRolloutRequest};
 
-use super::{client, explain};
-use crate::args::{Caller, Output};
+use super::{connect, user_error};
+use crate::args::{ClientArgs, Output};
 use crate::output::{self, thousands};
 
 /// Arguments of `dnc rollout`.
@@ -24,7 +24,7 @@ enum Command {
         #[arg(long, default_value_t = 7, value_parser = clap::value_parser!(u32).range(1..))]
         days: u32,
         #[command(flatten)]
-        caller: Caller,
+        client_args: ClientArgs,
     },
     /// Set a registry's rollout stage. Below 100, the gate allows calls to numbers that the registry lists.
     Set {
@@ -34,34 +34,37 @@ enum Command {
         /// `enforce`.
         stage: String,
         #[command(flatten)]
-        caller: Caller,
+        client_args: ClientArgs,
     },
 }
 
-/// Does what was asked.
-pub fn run(asked: RolloutArgs) -> crate::Run {
+/// Runs the subcommand.
+pub fn run(args: RolloutArgs) -> crate::CommandFuture {
     Box::pin(async move {
-        match asked.command {
-            Command::Status { days, caller } => {
-                let rollout =
-                    client(&caller)?.rollout(days).await.map_err(explain).context("failed to read the rollout")?;
-                match caller.output {
-                    Output::Text => show(&rollout),
-                    how => output::list(how, &rollout, &rollout.registries),
+        match args.command {
+            Command::Status { days, client_args } => {
+                let rollout = connect(&client_args)?
+                    .rollout(days)
+                    .await
+                    .map_err(user_error)
+                    .context("failed to read the rollout")?;
+                match client_args.output {
+                    Output::Text => print_status(&rollout),
+                    format => output::list(format, &rollout, &rollout.registries),
                 }
             }
-            Command::Set { registry, stage, caller } => {
-                let set = client(&caller)?.set_rollout(SetRolloutRequest { registry, stage }).await;
-                let set = set.map_err(explain).context("failed to set the stage")?;
-                let what = match set.stage.as_str() {
+            Command::Set { registry, stage, client_args } => {
+                let updated = connect(&client_args)?.set_rollout(SetRolloutRequest { registry, stage }).await;
+                let updated = updated.map_err(user_error).context("failed to set the stage")?;
+                let effect = match updated.stage.as_str() {
                     "enforce" | "100" => "blocks all calls".into(),
                     "shadow" => "blocks NO calls".into(),
                     percent => format!("blocks only {percent}% of calls"),
                 };
-                match caller.output {
-                    Output::Json | Output::Jsonl => output::json(&set),
+                match client_args.output {
+                    Output::Json | Output::Jsonl => output::json(&updated),
                     Output::Text => {
-                        output::line(format_args!("the gate {what} to numbers that only {} lists", set.registry))
+                        output::line(format_args!("the gate {effect} to numbers that only {} lists", updated.registry))
                     }
                 }
             }
@@ -70,13 +73,13 @@ pub fn run(asked: RolloutArgs) -> crate::Run {
     })
 }
 
-fn show(rollout: &Rollout) -> Result<()> {
-    let [clear, stopped, let_pass] = [rollout.clear, rollout.stopped, rollout.let_pass].map(thousands);
+fn print_status(rollout: &Rollout) -> Result<()> {
+    let [clear, blocked, allowed] = [rollout.clear, rollout.stopped, rollout.let_pass].map(thousands);
     let Rollout { tenant, since, .. } = rollout;
     output::line(format_args!(
-        "tenant {tenant}, calls since {since}: {clear} clear, {stopped} blocked, {let_pass} allowed by a rollout\n"
+        "tenant {tenant}, calls since {since}: {clear} clear, {blocked} blocked, {allowed} allowed by a rollout\n"
     ))?;
-    let row = |one: &RegistryRollout| vec![one.registry.clone(), one.stage.clone(), thousands(one.let_pass)];
+    let row = |entry: &RegistryRollout| vec![entry.registry.clone(), entry.stage.clone(), thousands(entry.let_pass)];
     output::table(
         &["REGISTRY", "STAGE", "WOULD HAVE BLOCKED"],
         &rollout.registries.iter().map(row).collect::<Vec<_>>(),

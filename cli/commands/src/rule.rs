@@ -1,4 +1,4 @@
-//! `dnc rule`: patterns that list numbers without naming them.
+//! `dnc rule`: manages rules, which block every number that matches a pattern.
 
 use std::process::ExitCode;
 
@@ -6,43 +6,43 @@ use anyhow::{Context, Result};
 use clap::{Subcommand, ValueEnum};
 use dnc_proto::v1::{AddRuleRequest, Rule};
 
-use super::explain;
-use crate::args::{Caller, Output};
+use super::user_error;
+use crate::args::{ClientArgs, Output};
 use crate::output;
 
 /// Arguments of `dnc rule`.
 #[derive(clap::Args)]
 pub struct RuleArgs {
     #[command(subcommand)]
-    act: Act,
+    command: RuleCommand,
 }
 
 #[derive(Subcommand)]
-enum Act {
+enum RuleCommand {
     /// Add a rule that blocks all matching numbers. It applies to every check as soon as the command succeeds.
-    Add(Add),
+    Add(AddArgs),
     /// List the rules that apply to the tenant: its own and the global ones.
     List {
         /// Only rules of this type.
         #[arg(long = "type", value_enum, value_name = "TYPE")]
-        kind: Option<Kind>,
+        kind: Option<PatternKind>,
         #[command(flatten)]
-        caller: Caller,
+        client_args: ClientArgs,
     },
     /// Remove one of the tenant's rules. Only the tenant `default` can remove global rules.
     Remove {
         /// Rule ID.
         id: String,
         #[command(flatten)]
-        caller: Caller,
+        client_args: ClientArgs,
     },
 }
 
 #[derive(clap::Args)]
-struct Add {
+struct AddArgs {
     /// Type of pattern.
     #[arg(value_enum)]
-    kind: Kind,
+    kind: PatternKind,
     /// Pattern: 201 (area code), 555 (exchange, in any area code), 201555 (prefix), or a regular expression that is
     /// matched against the E.164 number, such as +12015550100.
     pattern: String,
@@ -59,102 +59,105 @@ struct Add {
     #[arg(long, value_name = "UUID", default_value = "")]
     request_id: String,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
-/// What a pattern is.
+/// The type of a rule's pattern.
 #[derive(Clone, Copy, ValueEnum)]
 #[value(rename_all = "snake_case")]
-enum Kind {
+enum PatternKind {
     AreaCode,
     Exchange,
     Prefix,
     Regex,
 }
 
-/// Does what was asked.
-pub fn run(asked: RuleArgs) -> crate::Run {
+/// Runs the subcommand.
+pub fn run(args: RuleArgs) -> crate::CommandFuture {
     Box::pin(async move {
-        match asked.act {
-            Act::Add(add) => self::add(add).await?,
-            Act::List { kind, caller } => list(kind, &caller).await?,
-            Act::Remove { id, caller } => remove(&id, &caller).await?,
+        match args.command {
+            RuleCommand::Add(add) => self::add(add).await?,
+            RuleCommand::List { kind, client_args } => list(kind, &client_args).await?,
+            RuleCommand::Remove { id, client_args } => remove(&id, &client_args).await?,
         }
         Ok(ExitCode::SUCCESS)
     })
 }
 
-async fn add(asked: Add) -> Result<()> {
-    let client = super::client(&asked.caller)?;
+async fn add(args: AddArgs) -> Result<()> {
+    let client = super::connect(&args.client_args)?;
     let request = AddRuleRequest {
-        r#type: asked.kind.word().into(),
-        pattern: asked.pattern,
-        description: asked.description,
-        author: asked.author,
-        global: asked.global,
-        request_id: asked.request_id,
+        r#type: args.kind.as_str().into(),
+        pattern: args.pattern,
+        description: args.description,
+        author: args.author,
+        global: args.global,
+        request_id: args.request_id,
     };
-    let rule = client.add_rule(request).await.map_err(explain).context("failed to add the rule")?;
-    match asked.caller.output {
+    let rule = client.add_rule(request).await.map_err(user_error).context("failed to add the rule")?;
+    match args.client_args.output {
         Output::Json | Output::Jsonl => output::json(&rule),
         Output::Text => {
-            output::line(format_args!("rule {} is in force for {}", rule.id, holds_for(&rule)))?;
+            output::line(format_args!("rule {} is in force for {}", rule.id, applies_to(&rule)))?;
             match rule.examples.as_slice() {
                 [] => Ok(()),
                 [only] => output::line(format_args!("it blocks only {only}")),
-                some => output::line(format_args!("it blocks numbers such as {}", some.join(" and "))),
+                examples => output::line(format_args!("it blocks numbers such as {}", examples.join(" and "))),
             }
         }
     }
 }
 
-async fn list(kind: Option<Kind>, caller: &Caller) -> Result<()> {
-    let client = super::client(caller)?;
-    let answer =
-        client.list_rules(kind.map_or("", Kind::word)).await.map_err(explain).context("failed to list the rules")?;
-    match caller.output {
-        Output::Json | Output::Jsonl => output::list(caller.output, &answer, &answer.rules),
+async fn list(kind: Option<PatternKind>, client_args: &ClientArgs) -> Result<()> {
+    let client = super::connect(client_args)?;
+    let response = client
+        .list_rules(kind.map_or("", PatternKind::as_str))
+        .await
+        .map_err(user_error)
+        .context("failed to list the rules")?;
+    match client_args.output {
+        Output::Json | Output::Jsonl => output::list(client_args.output, &response, &response.rules),
         Output::Text => {
             let row = |rule: &Rule| {
                 vec![
                     rule.id.clone(),
                     rule.r#type.clone(),
                     rule.pattern.clone(),
-                    holds_for(rule),
+                    applies_to(rule),
                     rule.author.clone(),
                     rule.description.clone(),
                 ]
             };
-            let rows: Vec<_> = answer.rules.iter().map(row).collect();
+            let rows: Vec<_> = response.rules.iter().map(row).collect();
             output::table(&["ID", "TYPE", "PATTERN", "APPLIES TO", "AUTHOR", "DESCRIPTION"], &rows)
         }
     }
 }
 
-async fn remove(id: &str, caller: &Caller) -> Result<()> {
-    let client = super::client(caller)?;
-    let removed = client.remove_rule(id).await.map_err(explain).context("failed to remove the rule")?;
+async fn remove(id: &str, client_args: &ClientArgs) -> Result<()> {
+    let client = super::connect(client_args)?;
+    let removed = client.remove_rule(id).await.map_err(user_error).context("failed to remove the rule")?;
     let rule = removed.rule.unwrap_or_default();
-    match caller.output {
+    match client_args.output {
         Output::Json | Output::Jsonl => output::json(&rule),
         Output::Text => output::line(format_args!("rule {} ({} {}) removed", rule.id, rule.r#type, rule.pattern)),
     }
 }
 
-fn holds_for(rule: &Rule) -> String {
+fn applies_to(rule: &Rule) -> String {
     if rule.tenant.is_empty() { "all tenants".into() } else { rule.tenant.clone() }
 }
 
-// === impl Kind ===
+// === impl PatternKind ===
 
-impl Kind {
-    /// The word for it in requests.
-    fn word(self) -> &'static str {
+impl PatternKind {
+    /// Returns the name that the API uses.
+    fn as_str(self) -> &'static str {
         match self {
-            Kind::AreaCode => "area_code",
-            Kind::Exchange => "exchange",
-            Kind::Prefix => "prefix",
-            Kind::Regex => "regex",
+            PatternKind::AreaCode => "area_code",
+            PatternKind::Exchange => "exchange",
+            PatternKind::Prefix => "prefix",
+            PatternKind::Regex => "regex",
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Stopping: on a signal, in order, within a limit.
+//! Graceful shutdown on a signal, with a timeout.
 
 use std::future::Future;
 use std::time::Duration;
@@ -8,57 +8,62 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-/// How long a process may take to stop once it was asked to.
-pub const LIMIT: Duration = Duration::from_secs(10);
+/// How long a process may take to stop after a shutdown is requested.
+pub const GRACE_PERIOD: Duration = Duration::from_secs(10);
 
-/// Exit code after a second signal: what a shell gives for a program that Ctrl-C ended.
-const IMPATIENT: i32 = 130;
+/// The exit code after a second signal. Shells report the same code for a program killed by Ctrl-C.
+const EXIT_INTERRUPTED: i32 = 130;
 
-/// A token that SIGTERM and SIGINT cancel. A second signal ends the process at once.
+/// Returns a token that SIGTERM and SIGINT cancel. A second signal exits the process immediately.
 pub fn on_signals() -> Result<CancellationToken> {
     let mut terminate = signal(SignalKind::terminate()).context("failed to listen for SIGTERM")?;
     let mut interrupt = signal(SignalKind::interrupt()).context("failed to listen for SIGINT")?;
     let stop = CancellationToken::new();
     let token = stop.clone();
     tokio::spawn(async move {
-        let name = either(&mut terminate, &mut interrupt).await;
-        info!(signal = name, limit_s = LIMIT.as_secs(), "stopping");
+        let name = next_signal(&mut terminate, &mut interrupt).await;
+        info!(signal = name, limit_s = GRACE_PERIOD.as_secs(), "stopping");
         token.cancel();
-        let name = either(&mut terminate, &mut interrupt).await;
+        let name = next_signal(&mut terminate, &mut interrupt).await;
         warn!(signal = name, "second signal received, exiting immediately");
-        exit_at_once();
+        exit_immediately();
     });
     Ok(stop)
 }
 
-/// Runs `work` to its end; once `stop` is cancelled it has [`LIMIT`] left.
-pub async fn bounded<T>(stop: &CancellationToken, work: impl Future<Output = Result<T>>) -> Result<T> {
-    within(LIMIT, stop, work).await
+/// Runs `work` to completion. Once `stop` is canceled, it must finish within [`GRACE_PERIOD`].
+pub async fn with_grace_period<T>(stop: &CancellationToken, work: impl Future<Output = Result<T>>) -> Result<T> {
+    timeout_after_stop(GRACE_PERIOD, stop, work).await
 }
 
-async fn within<T>(limit: Duration, stop: &CancellationToken, work: impl Future<Output = Result<T>>) -> Result<T> {
+async fn timeout_after_stop<T>(
+    limit: Duration,
+    stop: &CancellationToken,
+    work: impl Future<Output = Result<T>>,
+) -> Result<T> {
     tokio::pin!(work);
     tokio::select! {
-        done = &mut work => return done,
+        result = &mut work => return result,
         () = stop.cancelled() => {}
     }
     match tokio::time::timeout(limit, work).await {
-        Ok(done) => done,
+        Ok(result) => result,
         Err(_) => Err(anyhow!("graceful shutdown timed out after {limit:?}")),
     }
 }
 
-async fn either(terminate: &mut Signal, interrupt: &mut Signal) -> &'static str {
+async fn next_signal(terminate: &mut Signal, interrupt: &mut Signal) -> &'static str {
     tokio::select! {
         _ = terminate.recv() => "SIGTERM",
         _ = interrupt.recv() => "SIGINT",
     }
 }
 
-/// The one place that skips the shutdown: the operator asked twice, and nothing acknowledged depends on it.
+/// The only exit that skips the graceful shutdown. The operator has signaled twice, and no acknowledged write depends
+/// on a clean exit.
 #[allow(clippy::disallowed_methods)]
-fn exit_at_once() -> ! {
-    std::process::exit(IMPATIENT)
+fn exit_immediately() -> ! {
+    std::process::exit(EXIT_INTERRUPTED)
 }
 
 #[cfg(test)]
@@ -66,16 +71,16 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn work_that_does_not_stop_is_given_up_after_the_limit() {
+    async fn stuck_work_is_aborted_after_the_timeout() {
         let stop = CancellationToken::new();
         stop.cancel();
-        let done: Result<()> = within(Duration::from_millis(1), &stop, std::future::pending()).await;
-        assert!(done.is_err());
+        let result: Result<()> = timeout_after_stop(Duration::from_millis(1), &stop, std::future::pending()).await;
+        assert!(result.is_err());
     }
 
     #[tokio::test]
-    async fn work_that_ends_by_itself_gives_its_result() {
+    async fn completed_work_returns_its_result() {
         let stop = CancellationToken::new();
-        assert_eq!(bounded(&stop, async { Ok(7) }).await.unwrap(), 7);
+        assert_eq!(with_grace_period(&stop, async { Ok(7) }).await.unwrap(), 7);
     }
 }

@@ -1,4 +1,4 @@
-//! `dnc sync`: lists fetched from where they come from, now; what runs, what is due, what came of it.
+//! `dnc sync`: fetches a registry's list from its source now, or shows the running, next and past syncs.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -10,15 +10,14 @@ use indicatif::{ProgressBar, ProgressStyle};
 use jiff::Timestamp;
 use tokio::time::Instant;
 
-use super::explain;
 use super::registry::FileFlags;
-use crate::args::{Caller, Output};
+use super::user_error;
+use crate::args::{ClientArgs, Output};
 use crate::output;
 
-/// Exit code if a sync that was waited for failed, or waits to be forced.
-const NOT_DONE: u8 = 1;
-/// Between two looks at a sync that is waited for.
-const PAUSE: Duration = Duration::from_millis(500);
+/// The exit code when a sync did not start, failed, or is held until it is forced.
+const EXIT_INCOMPLETE: u8 = 1;
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Arguments of `dnc sync`.
 #[derive(clap::Args)]
@@ -31,7 +30,7 @@ pub struct SyncArgs {
     /// With --type: sync only the registries of this state or country.
     #[arg(long, value_name = "CODE", requires = "kind")]
     jurisdiction: Option<String>,
-    // What they give is set for the registry, for this sync and later ones.
+    // These flags are saved in the registry's settings, so they also apply to later syncs.
     #[command(flatten)]
     files: FileFlags,
     /// Wait for the sync to finish, and show its progress.
@@ -44,57 +43,58 @@ pub struct SyncArgs {
     #[arg(long, conflicts_with_all = ["kind", "wait"])]
     history: bool,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
-/// Does what was asked.
-pub fn run(asked: SyncArgs) -> crate::Run {
+/// Starts the syncs, or prints the history with `--history`.
+pub fn run(args: SyncArgs) -> crate::CommandFuture {
     Box::pin(async move {
-        let client = super::client(&asked.caller)?;
-        if asked.history {
-            let registry = asked.registry.context("--history needs a registry name")?;
-            let answer = client.list_syncs(&registry, 0).await.map_err(explain).context("failed to list the syncs")?;
-            match asked.caller.output {
-                Output::Json | Output::Jsonl => output::list(asked.caller.output, &answer, &answer.syncs)?,
-                Output::Text => history(&answer)?,
+        let client = super::connect(&args.client_args)?;
+        if args.history {
+            let registry = args.registry.context("--history needs a registry name")?;
+            let response =
+                client.list_syncs(&registry, 0).await.map_err(user_error).context("failed to list the syncs")?;
+            match args.client_args.output {
+                Output::Json | Output::Jsonl => output::list(args.client_args.output, &response, &response.syncs)?,
+                Output::Text => print_history(&response)?,
             }
             return Ok(ExitCode::SUCCESS);
         }
-        ensure!(asked.registry.is_some() || asked.kind.is_some(), "specify a registry, or a registry type with --type");
-        if let Some(settings) = asked.files.change() {
+        ensure!(args.registry.is_some() || args.kind.is_some(), "specify a registry, or a registry type with --type");
+        if let Some(settings) = args.files.into_update() {
             let registry =
-                asked.registry.clone().context("--file-names and --covers need a registry name, not --type")?;
+                args.registry.clone().context("--file-names and --covers need a registry name, not --type")?;
             let request =
                 UpdateRegistryRequest { registry, settings: Some(settings), ..UpdateRegistryRequest::default() };
-            client.update_registry(request).await.map_err(explain).context("failed to update the registry")?;
+            client.update_registry(request).await.map_err(user_error).context("failed to update the registry")?;
         }
         let request = StartSyncRequest {
-            registry: asked.registry.unwrap_or_default(),
-            r#type: asked.kind.unwrap_or_default(),
-            jurisdiction: asked.jurisdiction.unwrap_or_default(),
+            registry: args.registry.unwrap_or_default(),
+            r#type: args.kind.unwrap_or_default(),
+            jurisdiction: args.jurisdiction.unwrap_or_default(),
             wait_ms: 0,
         };
-        let mut answer = client.start_sync(request).await.map_err(explain).context("failed to start the sync")?;
-        let deadline = Instant::now() + Duration::from_secs(asked.limit);
-        if asked.wait {
-            for started in answer.started.iter_mut().filter(|started| !started.sync_id.is_empty()) {
-                started.ended = Some(wait(&client, started, deadline).await?);
+        let mut response = client.start_sync(request).await.map_err(user_error).context("failed to start the sync")?;
+        let deadline = Instant::now() + Duration::from_secs(args.limit);
+        if args.wait {
+            for started in response.started.iter_mut().filter(|started| !started.sync_id.is_empty()) {
+                started.ended = Some(wait_for_sync(&client, started, deadline).await?);
             }
         }
-        match asked.caller.output {
-            Output::Json | Output::Jsonl => output::json(&answer)?,
-            Output::Text => answer.started.iter().try_for_each(tell)?,
+        match args.client_args.output {
+            Output::Json | Output::Jsonl => output::json(&response)?,
+            Output::Text => response.started.iter().try_for_each(print_status)?,
         }
-        let done = |started: &StartedSync| match &started.ended {
-            Some(ended) => matches!(ended.outcome.as_str(), "done" | "skipped"),
+        let succeeded = |started: &StartedSync| match &started.ended {
+            Some(record) => matches!(record.outcome.as_str(), "done" | "skipped"),
             None => started.error.is_empty(),
         };
-        Ok(if answer.started.iter().all(done) { ExitCode::SUCCESS } else { ExitCode::from(NOT_DONE) })
+        Ok(if response.started.iter().all(succeeded) { ExitCode::SUCCESS } else { ExitCode::from(EXIT_INCOMPLETE) })
     })
 }
 
-/// Looks again and again until the sync has ended.
-async fn wait(client: &Client, started: &StartedSync, deadline: Instant) -> Result<SyncRecord> {
+/// Polls until the sync finishes, and returns its record.
+async fn wait_for_sync(client: &Client, started: &StartedSync, deadline: Instant) -> Result<SyncRecord> {
     // Draws nothing unless stderr is a terminal.
     let bar = ProgressBar::new(0);
     let style = ProgressStyle::with_template("{prefix} {msg:10} [{bar:30}] {human_pos}/{human_len}  {eta} left");
@@ -102,13 +102,13 @@ async fn wait(client: &Client, started: &StartedSync, deadline: Instant) -> Resu
     bar.set_prefix(started.registry.clone());
     let mut phase = String::new();
     loop {
-        // A router that does not answer now is asked again; the sync does not depend on it.
-        if let Ok(answer) = client.list_syncs(&started.registry, 0).await {
-            if let Some(ended) = answer.syncs.into_iter().find(|sync| sync.id == started.sync_id) {
+        // Ignore errors and poll again: the sync does not depend on this router responding.
+        if let Ok(response) = client.list_syncs(&started.registry, 0).await {
+            if let Some(record) = response.syncs.into_iter().find(|sync| sync.id == started.sync_id) {
                 bar.finish_and_clear();
-                return Ok(ended);
+                return Ok(record);
             }
-            if let Some(running) = answer.running.filter(|running| !running.phase.is_empty()) {
+            if let Some(running) = response.running.filter(|running| !running.phase.is_empty()) {
                 if running.phase != phase {
                     phase.clone_from(&running.phase);
                     bar.reset();
@@ -123,47 +123,55 @@ async fn wait(client: &Client, started: &StartedSync, deadline: Instant) -> Resu
             "timed out waiting for the sync of {}; it was not canceled",
             started.registry
         );
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-fn tell(started: &StartedSync) -> Result<()> {
+fn print_status(started: &StartedSync) -> Result<()> {
     let name = &started.registry;
     match &started.ended {
         None if started.sync_id.is_empty() => {
-            let why = started.diagnostic.as_ref().map_or_else(|| started.error.clone(), crate::advice::text);
-            output::line(format_args!("{name}: not started: {why}"))
+            let reason = started.diagnostic.as_ref().map_or_else(|| started.error.clone(), crate::advice::render);
+            output::line(format_args!("{name}: not started: {reason}"))
         }
         None => output::line(format_args!("{name}: sync {} started; see `dnc sync {name} --history`", started.sync_id)),
-        Some(ended) => output::line(format_args!("{name}: {}", in_words(ended))),
+        Some(record) => output::line(format_args!("{name}: {}", format_outcome(record))),
     }
 }
 
-/// What came of a sync, in one line.
-fn in_words(sync: &SyncRecord) -> String {
-    let shown = output::thousands;
-    let counts =
-        format!("{} added, {} removed, {} unchanged", shown(sync.added), shown(sync.removed), shown(sync.unchanged));
+/// Summarizes the outcome of a sync in one line.
+fn format_outcome(sync: &SyncRecord) -> String {
+    let thousands = output::thousands;
+    let counts = format!(
+        "{} added, {} removed, {} unchanged",
+        thousands(sync.added),
+        thousands(sync.removed),
+        thousands(sync.unchanged)
+    );
     match sync.outcome.as_str() {
         "done" => format!("version {} is active: {counts} ({})", sync.version, sync.message),
         outcome => format!("{outcome}: {}", sync.message),
     }
 }
 
-fn history(answer: &ListSyncsResponse) -> Result<()> {
-    if let Some(running) = &answer.running {
+fn print_history(response: &ListSyncsResponse) -> Result<()> {
+    if let Some(running) = &response.running {
         let phase = if running.phase.is_empty() { "phase unknown" } else { &running.phase };
-        output::line(format_args!("running on router {} since {}: {phase}", running.router, at(&running.started_at)))?;
+        output::line(format_args!(
+            "running on router {} since {}: {phase}",
+            running.router,
+            format_time(&running.started_at)
+        ))?;
     }
-    if answer.next_at.is_some() {
-        output::line(format_args!("next sync: {}", at(&answer.next_at)))?;
+    if response.next_at.is_some() {
+        output::line(format_args!("next sync: {}", format_time(&response.next_at)))?;
     }
-    let rows: Vec<Vec<String>> = answer
+    let rows: Vec<Vec<String>> = response
         .syncs
         .iter()
         .map(|sync| {
             vec![
-                at(&sync.started_at),
+                format_time(&sync.started_at),
                 sync.trigger.clone(),
                 sync.outcome.clone(),
                 if sync.version == 0 { "-".into() } else { sync.version.to_string() },
@@ -177,9 +185,9 @@ fn history(answer: &ListSyncsResponse) -> Result<()> {
     output::table(&["STARTED", "BY", "STATUS", "VERSION", "ADDED", "REMOVED", "UNCHANGED", "MESSAGE"], &rows)
 }
 
-fn at(moment: &Option<prost_types::Timestamp>) -> String {
-    let read = moment.as_ref().and_then(|at| Timestamp::new(at.seconds, at.nanos).ok());
-    read.map_or_else(|| "-".into(), |at| at.strftime("%Y-%m-%d %H:%M:%SZ").to_string())
+fn format_time(timestamp: &Option<prost_types::Timestamp>) -> String {
+    let parsed = timestamp.as_ref().and_then(|time| Timestamp::new(time.seconds, time.nanos).ok());
+    parsed.map_or_else(|| "-".into(), |time| time.strftime("%Y-%m-%d %H:%M:%SZ").to_string())
 }
 
 #[cfg(test)]
@@ -187,7 +195,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_came_of_a_sync_is_told_in_one_line() {
+    fn formats_sync_outcome_in_one_line() {
         let done = SyncRecord {
             outcome: "done".into(),
             version: 3,
@@ -195,8 +203,8 @@ mod tests {
             message: "list.csv".into(),
             ..SyncRecord::default()
         };
-        assert_eq!(in_words(&done), "version 3 is active: 1,000 added, 0 removed, 0 unchanged (list.csv)");
+        assert_eq!(format_outcome(&done), "version 3 is active: 1,000 added, 0 removed, 0 unchanged (list.csv)");
         let failed = SyncRecord { outcome: "failed".into(), message: "it answers 500".into(), ..done };
-        assert_eq!(in_words(&failed), "failed: it answers 500");
+        assert_eq!(format_outcome(&failed), "failed: it answers 500");
     }
 }

@@ -1,4 +1,5 @@
-//! `dnc registry versions | activate | rollback`: what was loaded, and which of it answers checks.
+//! `dnc registry versions`, `activate` and `rollback`: list a registry's imported versions, and choose the one that
+//! checks use.
 
 use std::process::ExitCode;
 
@@ -11,24 +12,23 @@ use dnc_proto::v1::{
 };
 use jiff::Timestamp;
 
-use super::explain;
-use crate::args::{Caller, Output};
+use super::user_error;
+use crate::args::{ClientArgs, Output};
 use crate::output;
 
-/// Areas that are shown before the rest is only counted.
-const AREAS_SHOWN: usize = 50;
-/// Bad lines that are shown.
-const BAD_LINES_SHOWN: usize = 20;
+/// Further area codes are only counted.
+const MAX_AREAS_SHOWN: usize = 50;
+const MAX_BAD_LINES_SHOWN: usize = 20;
 
-/// What can be done with versions.
+/// The `dnc registry` subcommands that manage versions.
 #[derive(Subcommand)]
-pub enum Act {
+pub enum VersionCommand {
     /// List a registry's versions, with their sizes and which one is active.
     Versions {
         /// Registry name.
         name: String,
         #[command(flatten)]
-        caller: Caller,
+        client_args: ClientArgs,
     },
     /// Activate a version that a safety check held, or an earlier version.
     Activate {
@@ -40,57 +40,61 @@ pub enum Act {
         #[arg(long)]
         force: bool,
         #[command(flatten)]
-        caller: Caller,
+        client_args: ClientArgs,
     },
     /// Roll back to the previous version: the one that the active version is based on.
     Rollback {
         /// Registry name.
         name: String,
         #[command(flatten)]
-        caller: Caller,
+        client_args: ClientArgs,
     },
 }
 
-/// Does what was asked.
-pub async fn run(act: Act) -> Result<ExitCode> {
-    match act {
-        Act::Versions { name, caller } => {
-            let versions = list(&super::client(&caller)?, name).await?;
-            match caller.output {
-                Output::Json | Output::Jsonl => output::list(caller.output, &versions, &versions.versions)?,
-                Output::Text => table(&versions)?,
+/// Runs the subcommand.
+pub async fn run(command: VersionCommand) -> Result<ExitCode> {
+    match command {
+        VersionCommand::Versions { name, client_args } => {
+            let versions = list(&super::connect(&client_args)?, name).await?;
+            match client_args.output {
+                Output::Json | Output::Jsonl => output::list(client_args.output, &versions, &versions.versions)?,
+                Output::Text => print_table(&versions)?,
             }
         }
-        Act::Activate { name, version, force, caller } => {
+        VersionCommand::Activate { name, version, force, client_args } => {
             let request = ActivateVersionRequest { registry: name, version, force };
-            let done = super::client(&caller)?.activate_version(request).await;
-            let done = done.inspect_err(note_failure).map_err(explain).context("failed to activate the version")?;
-            print(&done, caller.output)?;
+            let response = super::connect(&client_args)?.activate_version(request).await;
+            let response = response
+                .inspect_err(print_failure_details)
+                .map_err(user_error)
+                .context("failed to activate the version")?;
+            print_activation(&response, client_args.output)?;
         }
-        Act::Rollback { name, caller } => {
-            let client = super::client(&caller)?;
+        VersionCommand::Rollback { name, client_args } => {
+            let client = super::connect(&client_args)?;
             let versions = list(&client, name.clone()).await?;
             let Some(active) = versions.versions.iter().find(|version| version.state == "active") else {
                 bail!("registry {name} has no active version");
             };
-            // Named, so that a repeated request does not go back twice.
+            // Specify the active version, so that a retry does not roll back twice.
             let request = RollbackRegistryRequest { registry: name, from: active.id };
-            let done = client.rollback_registry(request).await.map_err(explain).context("failed to roll back")?;
-            print(&done, caller.output)?;
+            let response =
+                client.rollback_registry(request).await.map_err(user_error).context("failed to roll back")?;
+            print_activation(&response, client_args.output)?;
         }
     }
     Ok(ExitCode::SUCCESS)
 }
 
-/// Tells on stderr what a failed import or activation says beyond its message.
-pub fn note_failure(why: &Error) {
-    let Some(failure) = why.import_failure() else {
+/// Prints the details of a failed import or activation on stderr: invalid lines, failed safety checks and advice.
+pub fn print_failure_details(error: &Error) {
+    let Some(failure) = error.import_failure() else {
         return;
     };
-    for bad in failure.bad_lines.iter().take(BAD_LINES_SHOWN) {
+    for bad in failure.bad_lines.iter().take(MAX_BAD_LINES_SHOWN) {
         output::note(crate::advice::bad_line(bad));
     }
-    for objection in failure.objections.iter().take(AREAS_SHOWN) {
+    for objection in failure.objections.iter().take(MAX_AREAS_SHOWN) {
         output::note(format_args!("failed safety check: {}", objection.message));
     }
     crate::advice::instead_of_force(&failure.objections).into_iter().for_each(output::note);
@@ -100,73 +104,77 @@ pub fn note_failure(why: &Error) {
     }
 }
 
-/// What changes in each area, and in the whole.
-pub fn table_of_areas(areas: &[AreaChange]) -> Result<()> {
-    let (whole, parts): (Vec<_>, Vec<_>) = areas.iter().partition(|area| area.area.is_empty());
-    let rows: Vec<Vec<String>> = parts
+/// Prints the change in size of each area, and the total.
+pub fn print_area_changes(areas: &[AreaChange]) -> Result<()> {
+    let (total, per_area): (Vec<_>, Vec<_>) = areas.iter().partition(|area| area.area.is_empty());
+    let rows: Vec<Vec<String>> = per_area
         .iter()
-        .take(AREAS_SHOWN)
-        .chain(&whole)
+        .take(MAX_AREAS_SHOWN)
+        .chain(&total)
         .map(|area| {
             vec![
-                place(area),
+                area_label(area),
                 output::thousands(area.before),
                 output::thousands(area.after),
                 output::thousands(area.dropped),
-                percent(area.before, area.after),
+                percent_change(area.before, area.after),
                 if area.stopped { "exceeded".into() } else { String::new() },
             ]
         })
         .collect();
     output::table(&["AREA", "BEFORE", "AFTER", "REMOVED", "CHANGE", "SAFETY CHECK"], &rows)?;
-    match parts.len().saturating_sub(AREAS_SHOWN) {
+    match per_area.len().saturating_sub(MAX_AREAS_SHOWN) {
         0 => Ok(()),
         more => output::line(format_args!("and {more} more areas")),
     }
 }
 
 async fn list(client: &Client, registry: String) -> Result<ListVersionsResponse> {
-    client.list_versions(ListVersionsRequest { registry }).await.map_err(explain).context("failed to list the versions")
+    client
+        .list_versions(ListVersionsRequest { registry })
+        .await
+        .map_err(user_error)
+        .context("failed to list the versions")
 }
 
-fn print(done: &ActivateVersionResponse, how: Output) -> Result<()> {
-    match how {
-        Output::Json | Output::Jsonl => output::json(done),
+fn print_activation(response: &ActivateVersionResponse, format: Output) -> Result<()> {
+    match format {
+        Output::Json | Output::Jsonl => output::json(response),
         Output::Text => {
             output::line(format_args!(
                 "{} version {} is active as of revision {}: {} numbers",
-                done.registry,
-                done.version,
-                done.revision,
-                output::thousands(done.numbers)
+                response.registry,
+                response.version,
+                response.revision,
+                output::thousands(response.numbers)
             ))?;
-            crate::advice::notes(&done.diagnostics, &done.notes).iter().for_each(output::note);
+            crate::advice::notes(&response.diagnostics, &response.notes).iter().for_each(output::note);
             Ok(())
         }
     }
 }
 
-fn table(answer: &ListVersionsResponse) -> Result<()> {
+fn print_table(response: &ListVersionsResponse) -> Result<()> {
     let row = |version: &Version| {
-        let known = !matches!(version.state.as_str(), "staging" | "discarded");
-        let if_known = |text: String| if known { text } else { "-".into() };
+        let has_stats = !matches!(version.state.as_str(), "staging" | "discarded");
+        let or_dash = |text: String| if has_stats { text } else { "-".into() };
         let areas = if version.covers_everywhere { "everywhere".into() } else { version.areas.to_string() };
         vec![
             version.id.to_string(),
             version.state.clone(),
             if version.parent == 0 { "-".into() } else { version.parent.to_string() },
-            time(version.begun_ms),
-            if_known(output::thousands(version.numbers)),
-            if_known(output::thousands(version.added)),
-            if_known(output::thousands(version.dropped)),
-            if_known(areas),
-            if_known(version.list_date.clone()),
+            format_time(version.begun_ms),
+            or_dash(output::thousands(version.numbers)),
+            or_dash(output::thousands(version.added)),
+            or_dash(output::thousands(version.dropped)),
+            or_dash(areas),
+            or_dash(version.list_date.clone()),
         ]
     };
-    let rows: Vec<_> = answer.versions.iter().map(row).collect();
-    let head = ["VERSION", "STATE", "FROM", "STARTED", "NUMBERS", "ADDED", "REMOVED", "AREAS", "OLDEST LIST"];
-    output::table(&head, &rows)?;
-    for version in answer.versions.iter().filter(|version| version.state == "held") {
+    let rows: Vec<_> = response.versions.iter().map(row).collect();
+    let header = ["VERSION", "STATE", "FROM", "STARTED", "NUMBERS", "ADDED", "REMOVED", "AREAS", "OLDEST LIST"];
+    output::table(&header, &rows)?;
+    for version in response.versions.iter().filter(|version| version.state == "held") {
         for objection in &version.objections {
             output::line(format_args!("version {} is held: {}", version.id, objection.message))?;
         }
@@ -174,20 +182,20 @@ fn table(answer: &ListVersionsResponse) -> Result<()> {
     Ok(())
 }
 
-fn place(area: &AreaChange) -> String {
+fn area_label(area: &AreaChange) -> String {
     if area.area.is_empty() { "all".into() } else { area.area.clone() }
 }
 
-fn percent(before: u64, after: u64) -> String {
+fn percent_change(before: u64, after: u64) -> String {
     if before == 0 {
         return if after == 0 { "-".into() } else { "new".into() };
     }
     format!("{:+.1}%", (after as f64 / before as f64 - 1.0) * 100.0)
 }
 
-fn time(ms: u64) -> String {
-    let at = i64::try_from(ms).ok().and_then(|ms| Timestamp::from_millisecond(ms).ok());
-    at.map_or_else(|| "-".into(), |at| at.strftime("%Y-%m-%d %H:%M:%SZ").to_string())
+fn format_time(ms: u64) -> String {
+    let timestamp = i64::try_from(ms).ok().and_then(|ms| Timestamp::from_millisecond(ms).ok());
+    timestamp.map_or_else(|| "-".into(), |timestamp| timestamp.strftime("%Y-%m-%d %H:%M:%SZ").to_string())
 }
 
 #[cfg(test)]
@@ -195,11 +203,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn changes_are_shown_in_percent_of_what_was() {
-        assert_eq!(percent(1_000, 800), "-20.0%");
-        assert_eq!(percent(1_000, 1_005), "+0.5%");
-        assert_eq!(percent(0, 5), "new");
-        assert_eq!(percent(0, 0), "-");
-        assert_eq!(time(1_000), "1970-01-01 00:00:01Z");
+    fn change_is_a_percentage_of_the_previous_size() {
+        assert_eq!(percent_change(1_000, 800), "-20.0%");
+        assert_eq!(percent_change(1_000, 1_005), "+0.5%");
+        assert_eq!(percent_change(0, 5), "new");
+        assert_eq!(percent_change(0, 0), "-");
+        assert_eq!(format_time(1_000), "1970-01-01 00:00:01Z");
     }
 }

@@ -1,4 +1,5 @@
-//! `dnc webhook`: events that go out, and STOP messages that come in.
+//! `dnc webhook`: manages outbound webhooks, which deliver events, and inbound ones, which receive text replies such as
+//! STOP.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -10,9 +11,9 @@ use dnc_proto::v1::{
     ResyncWebhookRequest, SkipEventsRequest, TestWebhookRequest, UpdateWebhookRequest, VicidialSettings, Webhook,
 };
 
-use super::events::Filter;
-use super::{client, explain, plain};
-use crate::args::{Caller, Output};
+use super::events::EventFilterArgs;
+use super::{connect, sanitize, user_error};
+use crate::args::{ClientArgs, Output};
 use crate::output::{self, thousands};
 
 /// Arguments of `dnc webhook`.
@@ -27,18 +28,18 @@ enum Command {
     /// Add an outbound webhook, which sends new events to a URL. Its signing secret is shown only once.
     Add {
         #[command(flatten)]
-        which: Which,
+        webhook: WebhookNameArgs,
         /// URL that receives the events.
         url: String,
         #[command(flatten)]
-        filter: Filter,
+        filter: EventFilterArgs,
         #[command(flatten)]
         request: RequestOptions,
     },
     /// Add an outbound webhook that puts new opt-outs on a DNC list of VICIdial. Resync it to send the existing ones.
     AddVicidial {
         #[command(flatten)]
-        which: Which,
+        webhook: WebhookNameArgs,
         /// URL of the Non-Agent API, which ends with /vicidial/non_agent_api.php.
         url: String,
         /// File with user:password of a VICIdial API user; - for standard input.
@@ -57,7 +58,7 @@ enum Command {
     /// Add an inbound webhook, which turns text replies from a provider into opt-outs or reviews.
     AddInbound {
         #[command(flatten)]
-        which: Which,
+        webhook: WebhookNameArgs,
         /// SMS provider that sends the messages.
         #[arg(long, value_parser = ["twilio", "telnyx", "bandwidth"])]
         provider: String,
@@ -76,16 +77,16 @@ enum Command {
         forward_url: Option<String>,
     },
     /// List the tenant's webhooks and their status.
-    List(Caller),
+    List(ClientArgs),
     /// Pause a webhook. Undelivered events are kept for up to a week.
-    Pause(Which),
+    Pause(WebhookNameArgs),
     /// Resume a paused webhook where delivery stopped.
-    Resume(Which),
+    Resume(WebhookNameArgs),
     /// Change a webhook's URL, secret or other settings.
     #[command(group = clap::ArgGroup::new("change").required(true).multiple(true).args(["header", "header_file", "content_type"]))]
     Update {
         #[command(flatten)]
-        which: Which,
+        webhook: WebhookNameArgs,
         /// The new URL.
         #[arg(long, group = "change")]
         url: Option<String>,
@@ -108,11 +109,11 @@ enum Command {
         forward_url: Option<String>,
     },
     /// Show an outbound webhook's last 100 delivery attempts, and its parked events.
-    Log(Which),
+    Log(WebhookNameArgs),
     /// Give up events that the target rejects, so that the later events of their numbers are sent.
     Skip {
         #[command(flatten)]
-        which: Which,
+        webhook: WebhookNameArgs,
         /// Event IDs, as shown by `dnc webhook log`.
         #[arg(value_name = "EVENT_ID", required_unless_present = "all_parked")]
         event_ids: Vec<String>,
@@ -123,25 +124,25 @@ enum Command {
     /// Send the events since a time again, with the same IDs. Events are kept for a week.
     Replay {
         #[command(flatten)]
-        which: Which,
+        webhook: WebhookNameArgs,
         /// A time such as 2026-12-20T14:30:00-05:00, or how long ago, such as 2h.
         #[arg(long, value_name = "TIME")]
         since: String,
     },
     /// Send every active opt-out, for a target that is new or has missed events.
-    Resync(Which),
+    Resync(WebhookNameArgs),
     /// Send a test event, and show the response. Exits with 1 if the target does not accept it.
-    Test(Which),
+    Test(WebhookNameArgs),
     /// Delete a webhook. Undelivered events are not sent.
-    Remove(Which),
+    Remove(WebhookNameArgs),
 }
 
 #[derive(clap::Args)]
-struct Which {
+struct WebhookNameArgs {
     /// The webhook's name.
     name: String,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
 #[derive(clap::Args)]
@@ -158,9 +159,9 @@ struct RequestOptions {
 }
 
 impl RequestOptions {
-    /// The headers and the content type.
+    /// Returns the headers from the flags and the header file, and the content type.
     fn read(self) -> Result<(HashMap<String, String>, String)> {
-        let file = self.header_file.as_deref().map(secret).transpose()?.unwrap_or_default();
+        let file = self.header_file.as_deref().map(read_secret).transpose()?.unwrap_or_default();
         let lines = self.header.iter().map(String::as_str).chain(file.lines().filter(|line| !line.trim().is_empty()));
         let header =
             |line: &str| line.split_once(':').map(|(name, value)| (name.trim().to_owned(), value.trim().to_owned()));
@@ -169,13 +170,13 @@ impl RequestOptions {
     }
 }
 
-/// Does what was asked.
-pub fn run(asked: WebhookArgs) -> crate::Run {
+/// Runs the subcommand.
+pub fn run(args: WebhookArgs) -> crate::CommandFuture {
     Box::pin(async move {
-        match asked.command {
-            Command::Add { which, url, filter, request } => {
+        match args.command {
+            Command::Add { webhook, url, filter, request } => {
                 let (headers, content_type) = request.read()?;
-                which
+                webhook
                     .create(CreateWebhookRequest {
                         url,
                         filter: Some(filter.into()),
@@ -185,35 +186,40 @@ pub fn run(asked: WebhookArgs) -> crate::Run {
                     })
                     .await
             }
-            Command::AddVicidial { which, url, secret_file, campaign_id, country_code, remove_released } => {
+            Command::AddVicidial { webhook, url, secret_file, campaign_id, country_code, remove_released } => {
                 let vicidial = Some(VicidialSettings { campaign_id, country_code, remove_released });
-                which
-                    .create(CreateWebhookRequest { url, secret: secret(&secret_file)?, vicidial, ..Default::default() })
+                webhook
+                    .create(CreateWebhookRequest {
+                        url,
+                        secret: read_secret(&secret_file)?,
+                        vicidial,
+                        ..Default::default()
+                    })
                     .await
             }
-            Command::AddInbound { which, provider, secret_file, url, scope, forward_url } => {
+            Command::AddInbound { webhook, provider, secret_file, url, scope, forward_url } => {
                 let forward_url = forward_url.unwrap_or_default();
-                let (secret, url) = (secret(&secret_file)?, url.unwrap_or_default());
-                which
+                let (secret, url) = (read_secret(&secret_file)?, url.unwrap_or_default());
+                webhook
                     .create(CreateWebhookRequest { provider, secret, url, scope, forward_url, ..Default::default() })
                     .await
             }
-            Command::List(caller) => list(&caller).await,
-            Command::Pause(which) => {
-                which.update(UpdateWebhookRequest { paused: Some(true), ..Default::default() }).await
+            Command::List(client_args) => list(&client_args).await,
+            Command::Pause(webhook) => {
+                webhook.update(UpdateWebhookRequest { paused: Some(true), ..Default::default() }).await
             }
-            Command::Resume(which) => {
-                which.update(UpdateWebhookRequest { paused: Some(false), ..Default::default() }).await
+            Command::Resume(webhook) => {
+                webhook.update(UpdateWebhookRequest { paused: Some(false), ..Default::default() }).await
             }
-            Command::Update { which, url, secret_file, rotate, overlap, request, remove_headers, forward_url } => {
+            Command::Update { webhook, url, secret_file, rotate, overlap, request, remove_headers, forward_url } => {
                 let (headers, content_type) = request.read()?;
                 let overlap_s = overlap
                     .map(|overlap| u32::try_from(overlap.as_secs()))
                     .transpose()
                     .context("--overlap is out of range")?;
                 let (secret, url) =
-                    (secret_file.as_deref().map(secret).transpose()?.unwrap_or_default(), url.unwrap_or_default());
-                which
+                    (secret_file.as_deref().map(read_secret).transpose()?.unwrap_or_default(), url.unwrap_or_default());
+                webhook
                     .update(UpdateWebhookRequest {
                         url,
                         secret,
@@ -227,40 +233,52 @@ pub fn run(asked: WebhookArgs) -> crate::Run {
                     })
                     .await
             }
-            Command::Log(Which { name, caller }) => {
-                let log = client(&caller)?.list_deliveries(ListDeliveriesRequest { name }).await;
-                let log = log.map_err(explain).context("failed to read the delivery log")?;
-                if caller.output == Output::Text { print_log(&log) } else { output::json(&log) }
+            Command::Log(WebhookNameArgs { name, client_args }) => {
+                let log = connect(&client_args)?.list_deliveries(ListDeliveriesRequest { name }).await;
+                let log = log.map_err(user_error).context("failed to read the delivery log")?;
+                if client_args.output == Output::Text { print_log(&log) } else { output::json(&log) }
             }
-            Command::Skip { which, event_ids, all_parked } => {
-                let done = client(&which.caller)?
-                    .skip_events(SkipEventsRequest { name: which.name.clone(), event_ids, all_parked })
+            Command::Skip { webhook, event_ids, all_parked } => {
+                let result = connect(&webhook.client_args)?
+                    .skip_events(SkipEventsRequest { name: webhook.name.clone(), event_ids, all_parked })
                     .await;
-                which.report(&done.map_err(explain).context("failed to skip the events")?, "the events are skipped")
+                webhook.print_confirmation(
+                    &result.map_err(user_error).context("failed to skip the events")?,
+                    "the events are skipped",
+                )
             }
-            Command::Replay { which, since } => {
+            Command::Replay { webhook, since } => {
                 let ago = since
                     .parse::<jiff::SignedDuration>()
                     .ok()
                     .and_then(|ago| dnc_clock::timestamp().checked_sub(ago.abs()).ok());
-                let request =
-                    ReplayEventsRequest { name: which.name.clone(), since: ago.map_or(since, |time| time.to_string()) };
-                let done = client(&which.caller)?.replay_events(request).await;
-                which.report(&done.map_err(explain).context("failed to start the replay")?, "the replay has started")
+                let request = ReplayEventsRequest {
+                    name: webhook.name.clone(),
+                    since: ago.map_or(since, |time| time.to_string()),
+                };
+                let result = connect(&webhook.client_args)?.replay_events(request).await;
+                webhook.print_confirmation(
+                    &result.map_err(user_error).context("failed to start the replay")?,
+                    "the replay has started",
+                )
             }
-            Command::Resync(which) => {
-                let done =
-                    client(&which.caller)?.resync_webhook(ResyncWebhookRequest { name: which.name.clone() }).await;
-                which.report(&done.map_err(explain).context("failed to start the resync")?, "the resync has started")
+            Command::Resync(webhook) => {
+                let result = connect(&webhook.client_args)?
+                    .resync_webhook(ResyncWebhookRequest { name: webhook.name.clone() })
+                    .await;
+                webhook.print_confirmation(
+                    &result.map_err(user_error).context("failed to start the resync")?,
+                    "the resync has started",
+                )
             }
-            Command::Test(which) => return which.test().await,
-            Command::Remove(Which { name, caller }) => {
-                client(&caller)?
+            Command::Test(webhook) => return webhook.test().await,
+            Command::Remove(WebhookNameArgs { name, client_args }) => {
+                connect(&client_args)?
                     .delete_webhook(name.clone())
                     .await
-                    .map_err(explain)
+                    .map_err(user_error)
                     .context("failed to delete the webhook")?;
-                match caller.output {
+                match client_args.output {
                     Output::Json | Output::Jsonl => output::json(&serde_json::json!({ "deleted": name })),
                     Output::Text => output::line(format_args!("webhook {name} is deleted")),
                 }
@@ -270,7 +288,7 @@ pub fn run(asked: WebhookArgs) -> crate::Run {
     })
 }
 
-fn secret(file: &Path) -> Result<String> {
+fn read_secret(file: &Path) -> Result<String> {
     let text = if file == "-" { std::io::read_to_string(std::io::stdin()) } else { std::fs::read_to_string(file) };
     let text = text.with_context(|| format!("failed to read {}", file.display()))?;
     let secret = text.trim_start_matches('\u{feff}').trim();
@@ -278,22 +296,22 @@ fn secret(file: &Path) -> Result<String> {
     Ok(secret.into())
 }
 
-async fn list(caller: &Caller) -> Result<()> {
-    let listed = client(caller)?.webhooks().await.map_err(explain).context("failed to list the webhooks")?;
-    match caller.output {
-        Output::Json | Output::Jsonl => output::list(caller.output, &listed, &listed.webhooks),
-        Output::Text if listed.webhooks.is_empty() => output::line("no webhooks"),
-        Output::Text => table(&listed.webhooks),
+async fn list(client_args: &ClientArgs) -> Result<()> {
+    let response = connect(client_args)?.webhooks().await.map_err(user_error).context("failed to list the webhooks")?;
+    match client_args.output {
+        Output::Json | Output::Jsonl => output::list(client_args.output, &response, &response.webhooks),
+        Output::Text if response.webhooks.is_empty() => output::line("no webhooks"),
+        Output::Text => print_table(&response.webhooks),
     }
 }
 
-fn table(webhooks: &[Webhook]) -> Result<()> {
-    let row = |one: &Webhook| {
-        let place = if one.path.is_empty() { &one.url } else { &one.path };
-        let [delivered, backlog, parked] = [one.delivered, one.backlog, one.parked]
-            .map(|count| if one.path.is_empty() { thousands(count) } else { String::new() });
-        [&one.name, &one.kind, place, &one.state, &delivered, &backlog, &parked, &one.problem]
-            .map(|text| plain(text))
+fn print_table(webhooks: &[Webhook]) -> Result<()> {
+    let row = |webhook: &Webhook| {
+        let url = if webhook.path.is_empty() { &webhook.url } else { &webhook.path };
+        let [delivered, backlog, parked] = [webhook.delivered, webhook.backlog, webhook.parked]
+            .map(|count| if webhook.path.is_empty() { thousands(count) } else { String::new() });
+        [&webhook.name, &webhook.kind, url, &webhook.state, &delivered, &backlog, &parked, &webhook.problem]
+            .map(|text| sanitize(text))
             .into()
     };
     let rows: Vec<_> = webhooks.iter().map(row).collect();
@@ -301,38 +319,44 @@ fn table(webhooks: &[Webhook]) -> Result<()> {
     webhooks.iter().flat_map(details).try_for_each(output::line)
 }
 
-fn details(one: &Webhook) -> impl Iterator<Item = String> {
+fn details(webhook: &Webhook) -> impl Iterator<Item = String> {
     let lines = [
-        (&one.backlog_since, format!("the oldest event that is being sent is from {}", one.backlog_since)),
+        (&webhook.backlog_since, format!("the oldest event that is being sent is from {}", webhook.backlog_since)),
         (
-            &one.missed_events_at,
-            format!("MISSED opt-out events (found at {}); run dnc webhook resync", one.missed_events_at),
+            &webhook.missed_events_at,
+            format!("MISSED opt-out events (found at {}); run dnc webhook resync", webhook.missed_events_at),
         ),
-        (&one.forward_url, format!("forwards to {}", one.forward_url)),
-        (&one.last_message_at, format!("last message at {}: {}", one.last_message_at, one.last_message_outcome)),
+        (&webhook.forward_url, format!("forwards to {}", webhook.forward_url)),
         (
-            &one.last_refusal_at,
-            format!("last of {} rejected requests at {}: {}", one.refusals, one.last_refusal_at, one.last_refusal),
+            &webhook.last_message_at,
+            format!("last message at {}: {}", webhook.last_message_at, webhook.last_message_outcome),
+        ),
+        (
+            &webhook.last_refusal_at,
+            format!(
+                "last of {} rejected requests at {}: {}",
+                webhook.refusals, webhook.last_refusal_at, webhook.last_refusal
+            ),
         ),
     ];
     let lines = lines.into_iter().filter(|(field, _)| !field.is_empty()).map(|(_, line)| line);
     lines
-        .chain(one.vicidial.as_ref().map(|list| {
+        .chain(webhook.vicidial.as_ref().map(|list| {
             let removal = if list.remove_released { "deleted" } else { "kept" };
             format!(
                 "VICIdial list {}, country code {}; released numbers are {removal}",
                 list.campaign_id, list.country_code
             )
         }))
-        .chain(one.resyncing.then(|| "a resync is in progress".into()))
-        .map(|line| format!("{}: {}", one.name, plain(&line)))
+        .chain(webhook.resyncing.then(|| "a resync is in progress".into()))
+        .map(|line| format!("{}: {}", webhook.name, sanitize(&line)))
 }
 
 fn print_log(DeliveryLog { attempts, parked }: &DeliveryLog) -> Result<()> {
     let rows = attempts.iter().map(|it| {
         let result = if it.problem.is_empty() { format!("delivered ({})", it.status) } else { it.problem.clone() };
         [&it.at, &it.event_id, &it.r#type, &it.phone_number, &it.duration_ms.to_string(), &result]
-            .map(|text| plain(text))
+            .map(|text| sanitize(text))
             .into()
     });
     output::table(&["TIME", "EVENT", "TYPE", "NUMBER", "MS", "RESULT"], &rows.collect::<Vec<_>>())?;
@@ -340,58 +364,60 @@ fn print_log(DeliveryLog { attempts, parked }: &DeliveryLog) -> Result<()> {
         return Ok(());
     }
     let rows = parked.iter().map(|it| {
-        [&it.parked_at, &it.event_id, &it.r#type, &it.phone_number, &it.problem].map(|text| plain(text)).into()
+        [&it.parked_at, &it.event_id, &it.r#type, &it.phone_number, &it.problem].map(|text| sanitize(text)).into()
     });
     output::line("")?;
     output::table(&["PARKED", "EVENT", "TYPE", "NUMBER", "PROBLEM"], &rows.collect::<Vec<_>>())
 }
 
-// === impl Which ===
+// === impl WebhookNameArgs ===
 
-impl Which {
+impl WebhookNameArgs {
     async fn create(self, request: CreateWebhookRequest) -> Result<()> {
-        let made =
-            client(&self.caller)?.create_webhook(CreateWebhookRequest { name: self.name.clone(), ..request }).await;
-        self.show(made.map_err(explain).context("failed to create the webhook")?)
+        let created = connect(&self.client_args)?
+            .create_webhook(CreateWebhookRequest { name: self.name.clone(), ..request })
+            .await;
+        self.print_with_secret(created.map_err(user_error).context("failed to create the webhook")?)
     }
 
     async fn update(self, request: UpdateWebhookRequest) -> Result<()> {
-        let changed =
-            client(&self.caller)?.update_webhook(UpdateWebhookRequest { name: self.name.clone(), ..request }).await;
-        self.show(changed.map_err(explain).context("failed to update the webhook")?)
+        let updated = connect(&self.client_args)?
+            .update_webhook(UpdateWebhookRequest { name: self.name.clone(), ..request })
+            .await;
+        self.print_with_secret(updated.map_err(user_error).context("failed to update the webhook")?)
     }
 
     async fn test(self) -> Result<ExitCode> {
-        let attempt = client(&self.caller)?.test_webhook(TestWebhookRequest { name: self.name }).await;
-        let attempt = attempt.map_err(explain).context("failed to test the webhook")?;
-        match (self.caller.output, attempt.problem.as_str()) {
+        let attempt = connect(&self.client_args)?.test_webhook(TestWebhookRequest { name: self.name }).await;
+        let attempt = attempt.map_err(user_error).context("failed to test the webhook")?;
+        match (self.client_args.output, attempt.problem.as_str()) {
             (Output::Json | Output::Jsonl, _) => output::json(&attempt)?,
             (_, "") => output::line(format_args!(
                 "the target accepted the event with {} in {} ms",
                 attempt.status, attempt.duration_ms
             ))?,
-            (_, problem) => output::line(format_args!("the event was not delivered: {}", plain(problem)))?,
+            (_, problem) => output::line(format_args!("the event was not delivered: {}", sanitize(problem)))?,
         }
         Ok(if attempt.problem.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
     }
 
-    fn report(&self, now: &Webhook, done: &str) -> Result<()> {
-        match (self.caller.output, now.state.as_str()) {
-            (Output::Json | Output::Jsonl, _) => output::json(now),
+    fn print_confirmation(&self, webhook: &Webhook, message: &str) -> Result<()> {
+        match (self.client_args.output, webhook.state.as_str()) {
+            (Output::Json | Output::Jsonl, _) => output::json(webhook),
             (_, "paused") => output::line("the webhook is paused; this takes effect when you resume it"),
-            _ => output::line(format_args!("{done}; follow the webhook with dnc webhook list")),
+            _ => output::line(format_args!("{message}; follow the webhook with dnc webhook list")),
         }
     }
 
-    fn show(&self, now: CreatedWebhook) -> Result<()> {
-        if self.caller.output != Output::Text {
-            return output::json(&now);
+    fn print_with_secret(&self, response: CreatedWebhook) -> Result<()> {
+        if self.client_args.output != Output::Text {
+            return output::json(&response);
         }
-        table(now.webhook.as_slice())?;
-        if now.secret.is_empty() {
+        print_table(response.webhook.as_slice())?;
+        if response.secret.is_empty() {
             Ok(())
         } else {
-            output::line(format_args!("\nsigning secret, shown only once: {}", now.secret))
+            output::line(format_args!("\nsigning secret, shown only once: {}", response.secret))
         }
     }
 }

@@ -1,4 +1,4 @@
-//! gRPC calls of one method on one HTTP/2 connection.
+//! A minimal gRPC client that calls one method over one HTTP/2 connection.
 
 use std::future::poll_fn;
 use std::io;
@@ -16,151 +16,158 @@ use tokio::sync::Mutex;
 use tokio::time::timeout;
 use tonic::Status;
 
-use crate::caller::{Caller, dial};
+use crate::credentials::{Credentials, dial};
 
-/// How long opening a connection may take.
-const CONNECT_LIMIT: Duration = Duration::from_secs(3);
-/// What may come on a stream, and on a connection, before it is read.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// The HTTP/2 receive windows of a stream and of a connection, in bytes.
 const STREAM_WINDOW: u32 = 4 << 20;
 const CONNECTION_WINDOW: u32 = 16 << 20;
-/// Bytes before a message: whether it is compressed, and its length.
-const PREFIX: usize = 5;
+/// The size of a gRPC message's prefix: the compression flag and the length.
+const PREFIX_LEN: usize = 5;
 
-/// A connection, which is opened again once it has broken. Clones share it.
+/// A connection that reconnects after a failure. Clones share it.
 #[derive(Clone)]
 pub struct Connection {
-    /// What each call begins with.
+    /// The URI and headers of every call.
     head: Request<()>,
-    /// Where the router is secured.
+    /// `None` for a plaintext connection.
     ca: Option<CaFile>,
-    newest: Arc<Mutex<Open>>,
-    own: Open,
+    shared: Arc<Mutex<Session>>,
+    session: Session,
 }
 
 #[derive(Clone)]
-struct Open {
-    calls: SendRequest<Bytes>,
-    /// How many there were before.
-    number: u64,
+struct Session {
+    sender: SendRequest<Bytes>,
+    /// The number of reconnects before this session.
+    generation: u64,
 }
 
-/// A call that is under way.
+/// A gRPC call in progress.
 pub struct Call {
     requests: SendStream<Bytes>,
-    /// Asked, and not sent yet.
-    asked: Vec<u8>,
-    answer: ResponseFuture,
-    /// Once the answer has begun: its headers and what follows.
-    begun: Option<(HeaderMap, RecvStream)>,
-    /// Came, and was not read yet.
-    came: BytesMut,
+    /// Encoded requests that are not sent yet.
+    send_buffer: Vec<u8>,
+    response: ResponseFuture,
+    /// The response's headers and body, once the headers have arrived.
+    response_parts: Option<(HeaderMap, RecvStream)>,
+    /// Received bytes that are not decoded yet.
+    recv_buffer: BytesMut,
 }
 
 // === impl Connection ===
 
 impl Connection {
-    /// Connects to `http://host:port` or `https://host:port`, for calls of this method.
-    pub async fn open(router: &str, caller: &Caller, method: &str) -> Result<Self, Status> {
-        let bad = |_| Status::invalid_argument("invalid router address; expected a URL such as http://127.0.0.1:7400");
-        let (authority, ca) = caller.place(router)?;
+    /// Connects to `http://host:port` or `https://host:port`, to call the gRPC path `method`.
+    pub async fn open(router: &str, credentials: &Credentials, method: &str) -> Result<Self, Status> {
+        let invalid_address =
+            |_| Status::invalid_argument("invalid router address; expected a URL such as http://127.0.0.1:7400");
+        let (authority, ca) = credentials.parse_url(router)?;
         let uri = Uri::builder().scheme("http").authority(authority).path_and_query(method).build();
         let head = uri.and_then(|uri| {
             Request::post(uri).header("te", "trailers").header("content-type", "application/grpc").body(())
         });
-        let mut head = head.map_err(bad)?;
-        caller.sign(head.headers_mut())?;
-        let own = Open { calls: connect(head.uri(), ca.as_ref()).await?, number: 0 };
-        Ok(Self { head, ca, newest: Arc::new(Mutex::new(own.clone())), own })
+        let mut head = head.map_err(invalid_address)?;
+        credentials.add_headers(head.headers_mut())?;
+        let session = Session { sender: connect(head.uri(), ca.as_ref()).await?, generation: 0 };
+        Ok(Self { head, ca, shared: Arc::new(Mutex::new(session.clone())), session })
     }
 
-    /// Begins a call, once the router takes another one.
-    pub async fn call(&mut self) -> Result<Call, Status> {
-        if poll_fn(|context| self.own.calls.poll_ready(context)).await.is_err() {
-            let mut newest = self.newest.lock().await;
-            if newest.number == self.own.number {
-                *newest = Open { calls: connect(self.head.uri(), self.ca.as_ref()).await?, number: newest.number + 1 };
+    /// Starts a call as soon as the router accepts another stream. Reconnects if the connection has failed.
+    pub async fn start_call(&mut self) -> Result<Call, Status> {
+        if poll_fn(|context| self.session.sender.poll_ready(context)).await.is_err() {
+            let mut shared = self.shared.lock().await;
+            if shared.generation == self.session.generation {
+                *shared = Session {
+                    sender: connect(self.head.uri(), self.ca.as_ref()).await?,
+                    generation: shared.generation + 1,
+                };
             }
-            self.own = newest.clone();
+            self.session = shared.clone();
         }
-        let (answer, requests) = self.own.calls.send_request(self.head.clone(), false).map_err(broken)?;
-        Ok(Call { requests, asked: Vec::new(), answer, begun: None, came: BytesMut::new() })
+        let (response, requests) = self.session.sender.send_request(self.head.clone(), false).map_err(h2_status)?;
+        Ok(Call { requests, send_buffer: Vec::new(), response, response_parts: None, recv_buffer: BytesMut::new() })
     }
 }
 
 async fn connect(router: &Uri, ca: Option<&CaFile>) -> Result<SendRequest<Bytes>, Status> {
     let address = format!("{}:{}", router.host().unwrap_or_default(), router.port_u16().unwrap_or(80));
-    let opened = async {
+    let handshake = async {
         let socket = dial(&address, ca, Protocol::Grpc).await?;
         let mut builder = Builder::new();
         builder.initial_window_size(STREAM_WINDOW).initial_connection_window_size(CONNECTION_WINDOW);
         builder.handshake(socket).await.map_err(io::Error::other)
     };
-    let opened = timeout(CONNECT_LIMIT, opened).await.unwrap_or_else(|late| Err(late.into()));
-    let (calls, connection) = opened.map_err(|why| Status::unavailable(why.to_string()))?;
-    // Each call is told how it ended.
+    let handshake = timeout(CONNECT_TIMEOUT, handshake).await.unwrap_or_else(|elapsed| Err(elapsed.into()));
+    let (sender, connection) = handshake.map_err(|error| Status::unavailable(error.to_string()))?;
+    // The task's result can be ignored, because each call receives the connection's error.
     tokio::spawn(connection);
-    Ok(calls)
+    Ok(sender)
 }
 
 // === impl Call ===
 
 impl Call {
-    /// Asks, once it is sent.
-    pub fn ask(&mut self, request: &impl Message) {
-        let length = u32::try_from(request.encoded_len()).expect("some thousand numbers at most");
-        self.asked.reserve(PREFIX + length as usize);
-        self.asked.push(0);
-        self.asked.extend_from_slice(&length.to_be_bytes());
-        request.encode_raw(&mut self.asked);
+    /// Buffers a request until the next [`Self::flush`].
+    pub fn enqueue(&mut self, request: &impl Message) {
+        let length = u32::try_from(request.encoded_len()).expect("a request has at most a few thousand numbers");
+        self.send_buffer.reserve(PREFIX_LEN + length as usize);
+        self.send_buffer.push(0);
+        self.send_buffer.extend_from_slice(&length.to_be_bytes());
+        request.encode_raw(&mut self.send_buffer);
     }
 
-    /// Sends what was asked since the last time.
-    pub fn send(&mut self, is_last: bool) {
-        if !self.asked.is_empty() {
-            // A router that has ended the call takes no more of it. Its answer says why.
-            let _ = self.requests.send_data(mem::take(&mut self.asked).into(), is_last);
+    /// Sends the buffered requests, if any. With `is_last`, they end the request stream.
+    pub fn flush(&mut self, is_last: bool) {
+        if !self.send_buffer.is_empty() {
+            // This fails if the router has closed the call. Its response then has the reason.
+            let _ = self.requests.send_data(mem::take(&mut self.send_buffer).into(), is_last);
         }
     }
 
-    /// The next answer, if it has come.
-    pub fn next<M: Message + Default>(&mut self) -> Result<Option<M>, Status> {
-        let Some([_, length @ ..]) = self.came.first_chunk::<PREFIX>() else { return Ok(None) };
-        let end = PREFIX + u32::from_be_bytes(*length) as usize;
-        let Some(message) = self.came.get(PREFIX..end) else { return Ok(None) };
-        let message = M::decode(message).map_err(|why| Status::internal(why.to_string()))?;
-        self.came.advance(end);
+    /// Decodes the next response, or returns `None` if it has not fully arrived.
+    pub fn try_decode<M: Message + Default>(&mut self) -> Result<Option<M>, Status> {
+        let Some([_, length @ ..]) = self.recv_buffer.first_chunk::<PREFIX_LEN>() else { return Ok(None) };
+        let end = PREFIX_LEN + u32::from_be_bytes(*length) as usize;
+        let Some(message) = self.recv_buffer.get(PREFIX_LEN..end) else { return Ok(None) };
+        let message = M::decode(message).map_err(|error| Status::internal(error.to_string()))?;
+        self.recv_buffer.advance(end);
         Ok(Some(message))
     }
 
-    /// Waits until more has come; false if the router has ended the call, and all was well.
-    pub async fn more(&mut self) -> Result<bool, Status> {
-        let (headers, body) = match &mut self.begun {
-            Some(begun) => begun,
+    /// Waits for more response data. Returns false if the router closed the call with status OK.
+    pub async fn receive(&mut self) -> Result<bool, Status> {
+        let (headers, body) = match &mut self.response_parts {
+            Some(response_parts) => response_parts,
             None => {
-                let (head, body) = (&mut self.answer).await.map_err(broken)?.into_parts();
-                self.begun.insert((head.headers, body))
+                let (head, body) = (&mut self.response).await.map_err(h2_status)?.into_parts();
+                self.response_parts.insert((head.headers, body))
             }
         };
-        if let Some(piece) = body.data().await {
-            let piece = piece.map_err(broken)?;
-            body.flow_control().release_capacity(piece.len()).map_err(broken)?;
-            self.came.extend_from_slice(&piece);
+        if let Some(chunk) = body.data().await {
+            let chunk = chunk.map_err(h2_status)?;
+            body.flow_control().release_capacity(chunk.len()).map_err(h2_status)?;
+            self.recv_buffer.extend_from_slice(&chunk);
             return Ok(true);
         }
-        // A refusal may have nothing but headers.
-        let trailers = body.trailers().await.map_err(broken)?;
-        let last = trailers.as_ref().unwrap_or(headers);
-        if last.get("grpc-status").is_some_and(|code| code == "0") {
+        // An error response may have its status in the headers, with no trailers.
+        let trailers = body.trailers().await.map_err(h2_status)?;
+        let status_headers = trailers.as_ref().unwrap_or(headers);
+        if status_headers.get("grpc-status").is_some_and(|code| code == "0") {
             return Ok(false);
         }
-        let status = Status::from_header_map(last);
+        let status = Status::from_header_map(status_headers);
         Err(status.unwrap_or_else(|| {
             Status::unavailable("the response has no gRPC status; check that the address is a router's gRPC port")
         }))
     }
 }
 
-/// A connection that is gone says nothing of the call.
-fn broken(why: h2::Error) -> Status {
-    if why.is_io() || why.is_go_away() { Status::unavailable(why.to_string()) } else { Status::from_error(why.into()) }
+/// Maps a lost connection to `Unavailable`, because it implies nothing about the call itself.
+fn h2_status(error: h2::Error) -> Status {
+    if error.is_io() || error.is_go_away() {
+        Status::unavailable(error.to_string())
+    } else {
+        Status::from_error(error.into())
+    }
 }

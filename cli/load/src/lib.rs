@@ -1,25 +1,27 @@
-//! Load on routers: numbers of which it is known whether they are listed, asked as fast as answers come.
+//! A closed-loop load generator for routers. It checks numbers whose verdicts are known in advance, as fast as the
+//! responses arrive.
 //!
-//! What is measured is a router, so asking must cost less than answering: calls go straight to an HTTP/2 connection, without the
-//! layers of a general client, and of answers no more than the verdicts is read. Nothing is asked again, for what a router does is
-//! what counts; who wants answers rather than figures takes `dnc-client`.
+//! The router is what is being measured, so a request must cost less to send than to serve. Calls therefore go directly
+//! to an HTTP/2 connection, without the layers of a general client, and only the verdicts of a response are decoded.
+//! Nothing is retried, because that would hide the router's behavior. Applications should use `dnc-client` instead.
 //!
-//! Start at [`Client::ask`]. [`Caller`] is whom routers see, `connection` is gRPC over HTTP/2, [`Tally`] is what comes out.
+//! Start at [`Client::run`]. [`Credentials`] identifies the client to routers, `connection` implements gRPC over
+//! HTTP/2, and [`Tally`] collects the results.
 
-mod ask;
-mod caller;
+mod client;
 mod connection;
+mod credentials;
 mod tally;
 
-pub use self::ask::{Checked, Client, Way};
-pub use self::caller::{Caller, dial};
-pub use self::tally::{Tally, Verdicts, Window};
+pub use self::client::{CheckMethod, Client, SlimCheckResponse};
+pub use self::credentials::{Credentials, dial};
+pub use self::tally::{Tally, VerdictCounts, Window};
 
-/// A number to ask about, and what is true of it.
+/// A number to check, with its expected result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Query {
     /// E.164 digits.
     pub digits: u64,
-    /// Whether it is listed.
+    /// Whether the expected verdict is LISTED rather than CLEAR.
     pub listed: bool,
 }

@@ -1,4 +1,4 @@
-//! What one worker counted; tallies of all workers add up.
+//! The counts and latencies that a load worker records. The tallies of all workers can be merged.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,137 +11,138 @@ use tonic::{Code, Status};
 
 use crate::Query;
 
-/// The longest time that a histogram tells apart.
-const LONGEST: Duration = Duration::from_secs(120);
+/// The upper bound of the latency histogram.
+const MAX_LATENCY: Duration = Duration::from_secs(120);
 
-/// When what is measured begins and ends.
+/// The time span in which results are measured.
 #[derive(Clone, Copy, Debug)]
 pub struct Window {
-    begin: Instant,
+    start: Instant,
     end: Instant,
 }
 
-/// Counts and times of what was answered within a window.
+/// The counts and latencies of the responses that arrived within a window.
 pub struct Tally {
     window: Window,
-    /// Requests that were answered (numbers, with a stream).
+    /// Completed requests. On a stream, each number counts as a request.
     pub requests: u64,
-    /// Numbers that were answered.
+    /// Numbers in the completed requests.
     pub numbers: u64,
-    /// Numbers that were answered within the window or not.
-    pub all: u64,
-    /// Requests that failed, by code.
+    /// Like `numbers`, but including those outside the window.
+    pub total_numbers: u64,
+    /// Failed requests, by gRPC status code.
     pub errors: BTreeMap<&'static str, u64>,
-    /// Answers, by verdict.
-    pub verdicts: Verdicts,
-    /// Nanoseconds from asking to the answer, failures left out.
+    /// Results, by verdict.
+    pub verdicts: VerdictCounts,
+    /// The latency of successful requests, in nanoseconds.
     pub latency: Histogram<u64>,
-    /// The first failure or answer that is not true, within the window or not.
-    pub fault: Option<String>,
+    /// The first failed request or wrong verdict, even outside the window.
+    pub first_error: Option<String>,
 }
 
-/// Answers, by verdict.
+/// Counts of check results by verdict.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Verdicts {
-    /// May be called.
+pub struct VerdictCounts {
+    /// CLEAR: the number may be called.
     pub clear: u64,
-    /// Must not.
+    /// LISTED: the number must not be called.
     pub listed: u64,
-    /// Cannot be known.
+    /// UNKNOWN: the router could not decide.
     pub unknown: u64,
-    /// The number had an error of its own.
+    /// Numbers that got an error instead of a verdict.
     pub error: u64,
-    /// CLEAR although the number is listed: wrong, if its list is loaded.
+    /// CLEAR where LISTED was expected. This is a bug if the number's list is imported.
     pub false_clear: u64,
-    /// LISTED although the number is not: another list may have it.
+    /// LISTED where CLEAR was expected. Another list may contain the number.
     pub listed_elsewhere: u64,
 }
 
 // === impl Window ===
 
 impl Window {
-    /// So long, after a warm-up.
+    /// Creates a window that starts `warm_up` from now and lasts for `length`.
     pub fn after(warm_up: Duration, length: Duration) -> Self {
-        let begin = Instant::now() + warm_up;
-        Self { begin, end: begin + length }
+        let start = Instant::now() + warm_up;
+        Self { start, end: start + length }
     }
 
-    /// Whether to go on asking.
-    pub fn goes_on(&self) -> bool {
+    /// Whether workers should keep sending requests: true during the warm-up and until the window ends.
+    pub fn is_running(&self) -> bool {
         Instant::now() < self.end
     }
 
-    /// How long it is.
+    /// Returns the duration, excluding the warm-up.
     pub fn length(&self) -> Duration {
-        self.end - self.begin
+        self.end - self.start
     }
 
-    fn counts(&self, now: Instant) -> bool {
-        self.begin <= now && now < self.end
+    fn contains(&self, now: Instant) -> bool {
+        self.start <= now && now < self.end
     }
 }
 
 // === impl Tally ===
 
 impl Tally {
-    /// Nothing yet.
+    /// Creates an empty tally.
     pub fn new(window: Window) -> Self {
-        let longest = u64::try_from(LONGEST.as_nanos()).expect("two minutes fit");
-        let latency = Histogram::new_with_bounds(1_000, longest, 3).expect("the bounds are far enough apart");
-        let (errors, verdicts) = (BTreeMap::new(), Verdicts::default());
-        Self { window, requests: 0, numbers: 0, all: 0, errors, verdicts, latency, fault: None }
+        let max_nanos = u64::try_from(MAX_LATENCY.as_nanos()).expect("2 minutes of nanoseconds fit in a u64");
+        let latency = Histogram::new_with_bounds(1_000, max_nanos, 3).expect("the bounds are far enough apart");
+        let (errors, verdicts) = (BTreeMap::new(), VerdictCounts::default());
+        Self { window, requests: 0, numbers: 0, total_numbers: 0, errors, verdicts, latency, first_error: None }
     }
 
-    /// A request about so many numbers, begun then, was answered now; whether that counts.
-    pub fn answered(&mut self, numbers: usize, begun: Instant) -> bool {
+    /// Records that a request for `numbers` numbers, sent at `started`, has just completed. Returns whether that is
+    /// within the window.
+    pub fn record_response(&mut self, numbers: usize, started: Instant) -> bool {
         let now = Instant::now();
-        self.all += numbers as u64;
-        let counts = self.window.counts(now);
-        if counts {
+        self.total_numbers += numbers as u64;
+        let in_window = self.window.contains(now);
+        if in_window {
             self.requests += 1;
             self.numbers += numbers as u64;
-            // Longer than the histogram reaches counts as its end.
-            self.latency.saturating_record(u64::try_from((now - begun).as_nanos()).unwrap_or(u64::MAX));
+            // A latency above the histogram's range is recorded as its maximum.
+            self.latency.saturating_record(u64::try_from((now - started).as_nanos()).unwrap_or(u64::MAX));
         }
-        counts
+        in_window
     }
 
-    /// The same, with the verdicts in the order of the numbers.
-    pub fn checked(
+    /// Records a response, and compares its verdicts with `expected`, in order. Fails if the counts differ.
+    pub fn record_verdicts(
         &mut self,
-        begun: Instant,
-        asked: &[Query],
+        started: Instant,
+        expected: &[Query],
         verdicts: impl ExactSizeIterator<Item = Verdict>,
     ) -> Result<(), Status> {
-        if verdicts.len() != asked.len() {
+        if verdicts.len() != expected.len() {
             return Err(Status::data_loss("a result is missing from the response"));
         }
-        let counts = self.answered(asked.len(), begun);
-        for (asked, verdict) in asked.iter().zip(verdicts) {
-            if verdict != if asked.listed { Verdict::Listed } else { Verdict::Clear } {
-                let fault = || format!("wrong verdict: got {verdict:?}, expected listed={}", asked.listed);
-                self.fault.get_or_insert_with(fault);
+        let in_window = self.record_response(expected.len(), started);
+        for (expected, verdict) in expected.iter().zip(verdicts) {
+            if verdict != if expected.listed { Verdict::Listed } else { Verdict::Clear } {
+                let message = || format!("wrong verdict: got {verdict:?}, expected listed={}", expected.listed);
+                self.first_error.get_or_insert_with(message);
             }
-            if counts {
-                self.verdicts.count(asked.listed, verdict);
+            if in_window {
+                self.verdicts.record(expected.listed, verdict);
             }
         }
         Ok(())
     }
 
-    /// A request failed.
-    pub fn failed(&mut self, status: &Status) {
-        self.fault.get_or_insert_with(|| format!("{}: {}", status.code(), status.message()));
-        if self.window.counts(Instant::now()) {
-            *self.errors.entry(name(status.code())).or_default() += 1;
+    /// Records a failed request.
+    pub fn record_failure(&mut self, status: &Status) {
+        self.first_error.get_or_insert_with(|| format!("{}: {}", status.code(), status.message()));
+        if self.window.contains(Instant::now()) {
+            *self.errors.entry(code_name(status.code())).or_default() += 1;
         }
     }
 
-    /// Adds another worker's.
-    pub fn add(&mut self, other: Tally) {
+    /// Adds the results of another worker.
+    pub fn merge(&mut self, other: Tally) {
         self.requests += other.requests;
         self.numbers += other.numbers;
-        self.all += other.all;
+        self.total_numbers += other.total_numbers;
         for (code, count) in other.errors {
             *self.errors.entry(code).or_default() += count;
         }
@@ -152,14 +153,14 @@ impl Tally {
         self.verdicts.false_clear += other.verdicts.false_clear;
         self.verdicts.listed_elsewhere += other.verdicts.listed_elsewhere;
         self.latency.add(&other.latency).expect("all histograms have the same bounds");
-        self.fault = self.fault.take().or(other.fault);
+        self.first_error = self.first_error.take().or(other.first_error);
     }
 }
 
-// === impl Verdicts ===
+// === impl VerdictCounts ===
 
-impl Verdicts {
-    fn count(&mut self, listed: bool, verdict: Verdict) {
+impl VerdictCounts {
+    fn record(&mut self, listed: bool, verdict: Verdict) {
         match verdict {
             Verdict::Clear => {
                 self.clear += 1;
@@ -175,7 +176,7 @@ impl Verdicts {
     }
 }
 
-fn name(code: Code) -> &'static str {
+fn code_name(code: Code) -> &'static str {
     match code {
         Code::Cancelled => "cancelled",
         Code::InvalidArgument => "invalid_argument",
@@ -197,39 +198,41 @@ mod tests {
 
     const MINUTE: Duration = Duration::from_secs(60);
 
-    fn checked(warm_up: Duration, answers: &[(bool, Verdict)]) -> Tally {
+    fn tally_with(warm_up: Duration, results: &[(bool, Verdict)]) -> Tally {
         let mut tally = Tally::new(Window::after(warm_up, MINUTE));
-        let asked: Vec<Query> =
-            answers.iter().map(|(listed, _)| Query { digits: 12_015_550_100, listed: *listed }).collect();
-        let verdicts = answers.iter().map(|(_, verdict)| *verdict);
-        tally.checked(Instant::now(), &asked, verdicts).expect("as many answers as numbers");
+        let queries: Vec<Query> =
+            results.iter().map(|(listed, _)| Query { digits: 12_015_550_100, listed: *listed }).collect();
+        let verdicts = results.iter().map(|(_, verdict)| *verdict);
+        tally.record_verdicts(Instant::now(), &queries, verdicts).expect("there is one verdict per number");
         tally
     }
 
     #[test]
-    fn a_clear_answer_for_a_listed_number_is_counted_apart() {
-        let answers = [(true, Verdict::Clear), (false, Verdict::Clear), (false, Verdict::Listed)];
-        let mut sum = checked(Duration::ZERO, &answers);
-        sum.add(checked(Duration::ZERO, &answers));
+    fn false_clears_are_counted_separately() {
+        let results = [(true, Verdict::Clear), (false, Verdict::Clear), (false, Verdict::Listed)];
+        let mut sum = tally_with(Duration::ZERO, &results);
+        sum.merge(tally_with(Duration::ZERO, &results));
         assert_eq!((sum.requests, sum.numbers), (2, 6));
-        let expected = Verdicts { clear: 4, listed: 2, false_clear: 2, listed_elsewhere: 2, ..Verdicts::default() };
+        let expected =
+            VerdictCounts { clear: 4, listed: 2, false_clear: 2, listed_elsewhere: 2, ..VerdictCounts::default() };
         assert_eq!(sum.verdicts, expected);
-        assert!(sum.fault.is_some());
+        assert!(sum.first_error.is_some());
     }
 
     #[test]
-    fn what_comes_before_the_window_does_not_count_and_is_a_fault_if_it_is_wrong() {
-        let tally = checked(MINUTE, &[(true, Verdict::Listed), (false, Verdict::Clear)]);
-        assert_eq!((tally.requests, tally.numbers, tally.all, tally.fault), (0, 0, 2, None));
-        assert!(checked(MINUTE, &[(true, Verdict::Unknown)]).fault.is_some());
+    fn warm_up_results_are_verified_but_not_counted() {
+        let tally = tally_with(MINUTE, &[(true, Verdict::Listed), (false, Verdict::Clear)]);
+        assert_eq!((tally.requests, tally.numbers, tally.total_numbers, tally.first_error), (0, 0, 2, None));
+        assert!(tally_with(MINUTE, &[(true, Verdict::Unknown)]).first_error.is_some());
     }
 
     #[test]
-    fn a_missing_answer_is_a_failure() {
+    fn missing_result_is_a_failure() {
         let mut tally = Tally::new(Window::after(Duration::ZERO, MINUTE));
-        let asked = [Query { digits: 12_015_550_100, listed: true }];
-        let status = tally.checked(Instant::now(), &asked, [].into_iter()).expect_err("one is missing");
-        tally.failed(&status);
+        let queries = [Query { digits: 12_015_550_100, listed: true }];
+        let status =
+            tally.record_verdicts(Instant::now(), &queries, [].into_iter()).expect_err("a missing verdict should fail");
+        tally.record_failure(&status);
         assert_eq!((tally.numbers, tally.errors.get("data_loss")), (0, Some(&1)));
     }
 }

@@ -1,24 +1,28 @@
-//! The examples at the end of each command's help. They stand in `examples.txt`, one a line.
+//! Appends examples to each command's help. They come from `examples.txt`, one per line.
 
 use clap::Command;
 
 const EXAMPLES: &str = include_str!("examples.txt");
-/// What the help of `dnc` itself ends with.
-const FIRST_STEPS: &str = "Getting started:\n  dnc dev\n  dnc check 201-555-0100\n  dnc help import";
-/// How many a command shows that has commands of its own.
-const SHOWN: usize = 4;
+/// The footer of the top-level help.
+const GETTING_STARTED: &str = "Getting started:\n  dnc dev\n  dnc check 201-555-0100\n  dnc help import";
+/// Maximum examples per command. A parent command would otherwise show those of all its subcommands.
+const MAX_EXAMPLES: usize = 4;
 
-/// Gives each command the examples that begin with its name.
-pub fn added(dnc: Command) -> Command {
-    dnc.after_help(FIRST_STEPS).mut_subcommands(|command| with_examples(command, "dnc"))
+/// Adds to each subcommand the examples that start with its name.
+pub fn add_to(dnc: Command) -> Command {
+    dnc.after_help(GETTING_STARTED).mut_subcommands(|command| with_examples(command, "dnc"))
 }
 
 fn with_examples(command: Command, parent: &str) -> Command {
     let name = format!("{parent} {}", command.get_name());
-    let is_own = |line: &&str| line.strip_prefix(&name).is_some_and(|rest| rest.is_empty() || rest.starts_with(' '));
-    let own: Vec<&str> = EXAMPLES.lines().filter(is_own).take(SHOWN).collect();
-    let command =
-        if own.is_empty() { command } else { command.after_help(format!("Examples:\n  {}", own.join("\n  "))) };
+    let is_for_command =
+        |line: &&str| line.strip_prefix(&name).is_some_and(|rest| rest.is_empty() || rest.starts_with(' '));
+    let examples: Vec<&str> = EXAMPLES.lines().filter(is_for_command).take(MAX_EXAMPLES).collect();
+    let command = if examples.is_empty() {
+        command
+    } else {
+        command.after_help(format!("Examples:\n  {}", examples.join("\n  ")))
+    };
     command.mut_subcommands(|command| with_examples(command, &name))
 }
 
@@ -30,16 +34,16 @@ mod tests {
     use crate::args::grammar;
 
     #[test]
-    fn every_example_is_a_command_as_it_stands() {
+    fn every_example_parses() {
         for line in EXAMPLES.lines() {
             let words = shlex::split(line).unwrap().into_iter().take_while(|word| word != "<" && word != ">");
-            // The file with a public key is read at once, and there is none here.
+            // clap reads the public key file while parsing, and the file does not exist in this test.
             let lacks_key =
-                |why: &clap::Error| why.kind() == ErrorKind::ValueValidation && line.contains(" public-key");
-            if let Err(why) = grammar().try_get_matches_from(words)
-                && !lacks_key(&why)
+                |error: &clap::Error| error.kind() == ErrorKind::ValueValidation && line.contains(" public-key");
+            if let Err(error) = grammar().try_get_matches_from(words)
+                && !lacks_key(&error)
             {
-                panic!("{line}\n{why}");
+                panic!("{line}\n{error}");
             }
         }
     }
@@ -49,7 +53,7 @@ mod tests {
         let dnc = grammar();
         let mut commands = vec![&dnc];
         while let Some(command) = commands.pop() {
-            assert!(command.get_after_help().is_some(), "{} has none", command.get_name());
+            assert!(command.get_after_help().is_some(), "{} has no example", command.get_name());
             commands.extend(command.get_subcommands());
         }
     }

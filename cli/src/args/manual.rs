@@ -1,4 +1,4 @@
-//! What `dnc` says of itself: completions for shells, man pages, its version.
+//! The commands that describe `dnc` itself: shell completions, man pages and the version.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -41,7 +41,7 @@ pub struct Version {
 impl Completions {
     /// Prints the script.
     pub fn run(&self) -> Result<ExitCode> {
-        // The generator panics when a reader has gone.
+        // Buffer the script, because the generator panics on a broken pipe.
         let mut script = Vec::new();
         clap_complete::generate(self.shell, &mut grammar(), "dnc", &mut script);
         output::line(String::from_utf8(script)?.trim_end()).map(|()| ExitCode::SUCCESS)
@@ -54,9 +54,9 @@ impl Man {
     /// Writes the pages.
     pub fn run(&self) -> Result<ExitCode> {
         match &self.to {
-            Some(folder) => std::fs::create_dir_all(folder)
-                .and_then(|()| clap_mangen::generate_to(grammar(), folder))
-                .with_context(|| format!("write the man pages to {}", folder.display()))?,
+            Some(dir) => std::fs::create_dir_all(dir)
+                .and_then(|()| clap_mangen::generate_to(grammar(), dir))
+                .with_context(|| format!("write the man pages to {}", dir.display()))?,
             None => {
                 let mut page = Vec::new();
                 clap_mangen::Man::new(grammar()).render(&mut page)?;

@@ -11,14 +11,14 @@ use clap::{CommandFactory, Parser, Subcommand};
 #[derive(Parser)]
 #[command(name = "dnc", version, max_term_width = 100)]
 pub struct Args {
-    /// What to do.
+    /// The subcommand to run.
     #[command(subcommand)]
     pub command: Command,
 }
 
 /// All commands and flags, with their help.
 pub fn grammar() -> clap::Command {
-    examples::added(Args::command())
+    examples::add_to(Args::command())
 }
 
 /// Server commands first, then client commands.
@@ -35,7 +35,7 @@ pub enum Command {
     /// Check phone numbers against the Do-Not-Call lists.
     ///
     /// Exit codes: 0 if all numbers are CLEAR (or match --expect), 1 if at least one is not, 2 if at least one could not be checked.
-    Check(dnc_commands::check::Check),
+    Check(dnc_commands::check::CheckArgs),
     /// Scrub a lead file: split it into rows that may be called and rows that may not, with a receipt.
     ///
     /// Exit codes: 0 on success, 1 if the results are complete but some numbers are UNKNOWN, 2 on failure (no results are written).
@@ -43,11 +43,11 @@ pub enum Command {
     /// Show whether the calling hours allow a call to a number, and until or from when. It does not check the lists.
     ///
     /// Exit codes: 0 if the call is allowed, 1 if it is not, 2 on failure.
-    Hours(dnc_commands::hours::Hours),
+    Hours(dnc_commands::hours::HoursArgs),
     /// Manage calling hours and consent: modes, defaults, rules and closures.
     Policy(dnc_commands::policy::PolicyArgs),
     /// Import list files into a registry as a new version.
-    Import(dnc_commands::import::Import),
+    Import(dnc_commands::import::ListImportArgs),
     /// Manage registries, such as the National DNC Registry, state lists and litigator lists.
     Registry(dnc_commands::registry::RegistryArgs),
     /// Manage opt-outs: your internal DNC list.
@@ -59,7 +59,7 @@ pub enum Command {
     #[command(subcommand)]
     Audit(AuditCommand),
     /// Show events: opt-outs, list updates, gate violations and checks.
-    Events(dnc_commands::events::Events),
+    Events(dnc_commands::events::EventsArgs),
     /// Send events to other systems, and receive STOP messages from Twilio, Telnyx and Bandwidth.
     Webhook(dnc_commands::webhook::WebhookArgs),
     /// Review text replies that may be opt-outs. Calls to their numbers are blocked meanwhile.
@@ -71,7 +71,7 @@ pub enum Command {
     /// Show the compliance report for a period: checks, violations, safe harbor requirements and list ages.
     ///
     /// Exit codes: 0 if the report was created, with or without violations; 2 if it was not, or if the audit log could not be read.
-    Report(dnc_commands::report::Report),
+    Report(dnc_commands::report::ReportArgs),
     /// Show the size of each list and today's check counts.
     Stats(dnc_commands::report::StatsArgs),
     /// Manage rules, which block all numbers that match a pattern.
@@ -85,11 +85,11 @@ pub enum Command {
     /// Exit codes: 0 on success, 1 on partial success (the output names what failed), 2 on failure.
     Exempt(dnc_commands::exempt::ExemptArgs),
     /// Decrypt an export that was written with `--encrypt-with`. Works offline.
-    Decrypt(dnc_commands::encryption::Decrypt),
+    Decrypt(dnc_commands::encryption::DecryptArgs),
     /// Erase the personal data stored with a number, and show what is retained and why.
     ///
     /// Permanently deletes names, notes, sources and the proofs of entries that are no longer active. It is safe to retry.
-    Erase(dnc_commands::erase::Erase),
+    Erase(dnc_commands::erase::EraseArgs),
     /// Download a registry's list from its source now, or show past syncs.
     ///
     /// Exit codes: 0 if the sync started or succeeded, 1 if a sync that the command waited for failed, was held or was rejected, 2 if no sync was started.
@@ -101,9 +101,9 @@ pub enum Command {
     /// Show everything that needs attention, with the fix for each: lists, rollouts, webhooks, keys, backups and the cluster.
     ///
     /// Exit codes: 0 if no finding is critical, 1 if one is, 2 on failure.
-    Doctor(dnc_commands::doctor::Doctor),
+    Doctor(dnc_commands::doctor::DoctorArgs),
     /// Show a live view of the cluster: health, checks, nodes, shards and replica moves.
-    Top(dnc_commands::cluster::top::Top),
+    Top(dnc_commands::cluster::top::TopArgs),
     /// Create, list, verify and restore backups, in a directory or in object storage.
     #[command(subcommand)]
     Backup(BackupCommand),
@@ -114,7 +114,7 @@ pub enum Command {
     /// Check whether a process is ready, for example as a container health check.
     ///
     /// Exit codes: 0 if ready, 1 if not ready, 2 if it does not respond.
-    Health(dnc_commands::health::Health),
+    Health(dnc_commands::health::HealthArgs),
     /// Generate a list of random numbers for testing, up to the size of the National DNC Registry.
     Generate(crate::generate::Generate),
     /// Run a load test against routers, or generate the lists for one.

@@ -21,8 +21,8 @@ fn the_command_reference_is_current() {
     let mut dnc = grammar();
     dnc.build();
     let mut page = INTRODUCTION.to_owned();
-    table(&mut page, dnc.find_subcommand("check").unwrap().get_arguments().filter(|arg| is_connection(arg)));
-    subcommands(&dnc).for_each(|command| section(&mut page, command, "dnc", "##"));
+    write_table(&mut page, dnc.find_subcommand("check").unwrap().get_arguments().filter(|arg| is_connection(arg)));
+    subcommands(&dnc).for_each(|command| write_section(&mut page, command, "dnc", "##"));
     expect_test::expect_file![concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/commands.md")].assert_eq(&page);
 }
 
@@ -34,7 +34,7 @@ fn subcommands(command: &Command) -> impl Iterator<Item = &Command> {
     command.get_subcommands().filter(|command| !command.is_hide_set() && command.get_name() != "help")
 }
 
-fn section(page: &mut String, command: &Command, parent: &str, heading: &str) {
+fn write_section(page: &mut String, command: &Command, parent: &str, heading: &str) {
     let name = format!("{parent} {}", command.get_name());
     let about = command.get_long_about().or(command.get_about()).unwrap().to_string();
     writeln!(page, "\n{heading} {name}\n\n{}.", about.trim_end_matches('.')).unwrap();
@@ -48,18 +48,18 @@ fn section(page: &mut String, command: &Command, parent: &str, heading: &str) {
     let is_own = |arg: &&Arg| !is_connection(arg) && !arg.is_hide_set() && arg.get_id() != "help";
     let mut own: Vec<&Arg> = command.get_arguments().filter(is_own).collect();
     own.sort_by_key(|arg| (!arg.is_positional(), arg.get_id() == "output"));
-    table(page, own.into_iter());
-    subcommands(command).for_each(|command| section(page, command, &name, "###"));
+    write_table(page, own.into_iter());
+    subcommands(command).for_each(|command| write_section(page, command, &name, "###"));
 }
 
-fn table<'a>(page: &mut String, args: impl Iterator<Item = &'a Arg>) {
-    let rows: String = args.map(row).collect();
+fn write_table<'a>(page: &mut String, args: impl Iterator<Item = &'a Arg>) {
+    let rows: String = args.map(format_row).collect();
     if !rows.is_empty() {
         write!(page, "\n| argument | description |\n| --- | --- |\n{rows}").unwrap();
     }
 }
 
-fn row(arg: &Arg) -> String {
+fn format_row(arg: &Arg) -> String {
     let help = arg.get_long_help().or(arg.get_help()).unwrap_or_else(|| panic!("{arg} has no help")).to_string();
     let mut text = format!("{}.", help.trim_end_matches('.'));
     let mut add = |label: &str, values: Vec<String>| {

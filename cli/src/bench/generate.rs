@@ -1,4 +1,4 @@
-//! Lists of generated numbers, in the FTC's flat format: a file for each area, a line `NPA,7digits` for each number.
+//! Writes synthetic lists in the FTC's flat format: one file per area code, and one `NPA,7digits` line per number.
 
 use std::fs::{self, File};
 use std::io::{BufWriter, Write};
@@ -34,7 +34,7 @@ pub struct Generate {
 }
 
 #[derive(Serialize)]
-struct Written {
+struct Summary {
     folder: PathBuf,
     files: Vec<String>,
     numbers: u64,
@@ -42,34 +42,34 @@ struct Written {
     seconds: f64,
 }
 
-/// Writes the files.
-pub fn run(asked: &Generate) -> Result<ExitCode> {
-    let population = asked.population.population()?;
-    let date = asked.list_date.unwrap_or_else(today);
-    let begun = Instant::now();
-    fs::create_dir_all(&asked.out).with_context(|| format!("failed to create directory {}", asked.out.display()))?;
-    let mut written =
-        Written { folder: asked.out.clone(), files: Vec::new(), numbers: population.numbers(), bytes: 0, seconds: 0.0 };
-    for (place, area) in population.areas().iter().enumerate() {
-        let name = file_name(date, *area, asked.population.seed);
-        let path = asked.out.join(&name);
-        written.bytes +=
-            write(&path, &population, place).with_context(|| format!("failed to write {}", path.display()))?;
-        written.files.push(name);
+/// Writes the list files and prints a summary.
+pub fn run(args: &Generate) -> Result<ExitCode> {
+    let population = args.population.population()?;
+    let date = args.list_date.unwrap_or_else(today);
+    let started = Instant::now();
+    fs::create_dir_all(&args.out).with_context(|| format!("failed to create directory {}", args.out.display()))?;
+    let mut summary =
+        Summary { folder: args.out.clone(), files: Vec::new(), numbers: population.numbers(), bytes: 0, seconds: 0.0 };
+    for (area_index, area) in population.areas().iter().enumerate() {
+        let name = file_name(date, *area, args.population.seed);
+        let path = args.out.join(&name);
+        summary.bytes += write_area_file(&path, &population, area_index)
+            .with_context(|| format!("failed to write {}", path.display()))?;
+        summary.files.push(name);
     }
-    written.seconds = begun.elapsed().as_secs_f64();
-    match asked.output {
-        Output::Json | Output::Jsonl => output::json(&written)?,
+    summary.seconds = started.elapsed().as_secs_f64();
+    match args.output {
+        Output::Json | Output::Jsonl => output::json(&summary)?,
         Output::Text => {
-            let PopulationArgs { numbers, areas, seed } = &asked.population;
+            let PopulationArgs { numbers, areas, seed } = &args.population;
             output::line(format_args!(
                 "{} numbers in {} files, {} bytes, in {}",
-                output::thousands(written.numbers),
-                written.files.len(),
-                output::thousands(written.bytes),
-                asked.out.display()
+                output::thousands(summary.numbers),
+                summary.files.len(),
+                output::thousands(summary.bytes),
+                args.out.display()
             ))?;
-            output::line(format_args!("load them:     dnc import {}/*.txt", asked.out.display()))?;
+            output::line(format_args!("load them:     dnc import {}/*.txt", args.out.display()))?;
             output::line(format_args!("then measure:  dnc bench --numbers {numbers} --areas {areas} --seed {seed}"))?;
         }
     }
@@ -80,10 +80,10 @@ fn today() -> Date {
     jiff::Timestamp::now().to_zoned(jiff::tz::TimeZone::UTC).date()
 }
 
-fn write(path: &Path, population: &Population, place: usize) -> Result<u64> {
+fn write_area_file(path: &Path, population: &Population, area_index: usize) -> Result<u64> {
     let mut file = BufWriter::with_capacity(1 << 20, File::create(path)?);
     let mut bytes = 0;
-    for national in population.listed_in(place) {
+    for national in population.listed_in(area_index) {
         let line = ftc_line(national);
         file.write_all(&line)?;
         bytes += line.len() as u64;
@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_is_named_as_the_ftc_names_its_files() {
+    fn file_name_follows_ftc_convention() {
         let name = file_name(jiff::civil::date(2026, 3, 9), 201, 1);
         assert!(name.starts_with("2026-3-9_201_") && name.ends_with(".txt"), "{name}");
         assert_eq!(name.len(), "2026-3-9_201_.txt".len() + 36);
@@ -121,11 +121,11 @@ mod tests {
 
     #[test]
     fn the_same_seed_writes_the_same_files() {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let population = Population::new(1, vec![201], 5_000).unwrap();
-        let [one, two] = ["one", "two"].map(|name| folder.path().join(name));
-        assert_eq!(write(&one, &population, 0).unwrap(), 60_000);
-        write(&two, &population, 0).unwrap();
+        let [one, two] = ["one", "two"].map(|name| dir.path().join(name));
+        assert_eq!(write_area_file(&one, &population, 0).unwrap(), 60_000);
+        write_area_file(&two, &population, 0).unwrap();
         assert_eq!(fs::read(one).unwrap(), fs::read(two).unwrap());
     }
 }

@@ -1,7 +1,7 @@
-//! `dnc bench`: load on routers, measured, and lists of numbers to load before.
+//! `dnc bench`: runs a load test against routers, and generates the lists to import beforehand.
 //!
-//! Numbers come from a [`population`], so each answer can be held against what it should be. It never reads the lists again.
-//! Start at [`run`]; `load` drives the workers, which are those of `dnc-load`, `report` is what comes out.
+//! Numbers come from a seeded [`population`], so every response can be verified without reading the list files. Start
+//! at [`run`]. `load` drives the `dnc-load` workers, and `report` prints the results.
 
 mod generate;
 mod load;
@@ -12,7 +12,7 @@ use std::process::ExitCode;
 
 use anyhow::{Result, ensure};
 use clap::{Subcommand, ValueEnum};
-use dnc_commands::args::Caller;
+use dnc_commands::args::ClientArgs;
 use serde::Serialize;
 
 use self::population::Population;
@@ -22,17 +22,17 @@ use self::population::Population;
 #[command(args_conflicts_with_subcommands = true)]
 pub struct BenchArgs {
     #[command(subcommand)]
-    generate: Option<Generator>,
+    generate: Option<BenchCommand>,
     #[command(flatten)]
-    load: Load,
+    load: LoadArgs,
 }
 
 #[derive(Subcommand)]
-enum Generator {
+enum BenchCommand {
     Generate(generate::Generate),
 }
 
-/// Which numbers there are. The same three values give the same numbers everywhere.
+/// Parameters of the generated numbers. The same three values always produce the same numbers.
 #[derive(clap::Args, Clone)]
 pub struct PopulationArgs {
     /// Count of listed numbers.
@@ -46,9 +46,9 @@ pub struct PopulationArgs {
     seed: u64,
 }
 
-/// The load.
+/// Parameters of the load test.
 #[derive(clap::Args, Clone)]
-pub struct Load {
+pub struct LoadArgs {
     #[command(flatten)]
     population: PopulationArgs,
     /// Request type.
@@ -76,10 +76,10 @@ pub struct Load {
     #[arg(long, value_name = "MS", default_value_t = 1_000)]
     deadline_ms: u64,
     #[command(flatten)]
-    caller: Caller,
+    caller: ClientArgs,
 }
 
-/// How numbers are asked for.
+/// The request type used to check numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Mode {
@@ -93,35 +93,35 @@ pub enum Mode {
     Stream,
 }
 
-/// Generates lists, or puts load on routers.
-pub async fn run(asked: BenchArgs) -> Result<ExitCode> {
-    match asked.generate {
-        Some(Generator::Generate(generate)) => tokio::task::spawn_blocking(move || generate::run(&generate)).await?,
+/// Generates lists, or runs the load test.
+pub async fn run(args: BenchArgs) -> Result<ExitCode> {
+    match args.generate {
+        Some(BenchCommand::Generate(generate)) => tokio::task::spawn_blocking(move || generate::run(&generate)).await?,
         None => {
-            asked.load.check()?;
+            args.load.validate()?;
             if !crate::IS_OPTIMIZED {
                 dnc_commands::output::warning(
                     "this binary is unoptimized, so its results are far too low; use `make build`",
                 );
             }
-            let report = load::run(&asked.load).await?;
-            report.print(asked.load.caller.output)?;
+            let report = load::run(&args.load).await?;
+            report.print(args.load.caller.output)?;
             Ok(report.exit_code())
         }
     }
 }
 
-// === impl PopulationArgs, Load ===
+// === impl PopulationArgs, LoadArgs ===
 
 impl PopulationArgs {
     fn population(&self) -> Result<Population> {
-        let areas = population::areas(&self.areas).map_err(|error| error.context("invalid --areas"))?;
+        let areas = population::parse_areas(&self.areas).map_err(|error| error.context("invalid --areas"))?;
         Population::new(self.seed, areas, self.numbers)
     }
 }
 
-impl Load {
-    fn check(&self) -> Result<()> {
+impl LoadArgs {
+    fn validate(&self) -> Result<()> {
         ensure!((1..=1_000).contains(&self.connections), "--connections must be from 1 to 1,000");
         ensure!((1..=100_000).contains(&self.in_flight), "--in-flight must be from 1 to 100,000");
         ensure!((1..=10_000).contains(&self.bulk_size), "--bulk-size must be from 1 to 10,000");

@@ -1,4 +1,4 @@
-//! What a load came to.
+//! The results of a load test.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -6,12 +6,12 @@ use std::process::ExitCode;
 use anyhow::Result;
 use dnc_commands::args::Output;
 use dnc_commands::output;
-use dnc_load::{Tally, Verdicts};
+use dnc_load::{Tally, VerdictCounts};
 use serde::Serialize;
 
-use super::{Load, Mode};
+use super::{LoadArgs, Mode};
 
-/// The figures, with what they were measured with.
+/// The measurements, and the parameters of the run that produced them.
 #[derive(Serialize)]
 pub struct Report {
     mode: Mode,
@@ -31,11 +31,11 @@ pub struct Report {
     requests_per_second: f64,
     errors: u64,
     errors_by_code: BTreeMap<&'static str, u64>,
-    verdicts: Verdicts,
+    verdicts: VerdictCounts,
     latency_us: Latency,
 }
 
-/// Time of a request (of a number, with `stream`), microseconds.
+/// Latency per request (per number in `stream` mode), in microseconds.
 #[derive(Serialize)]
 struct Latency {
     mean: f64,
@@ -46,11 +46,11 @@ struct Latency {
 }
 
 impl Report {
-    /// From what all workers counted.
-    pub fn new(load: &Load, routers: Vec<String>, tally: Tally) -> Self {
+    /// Builds the report from the combined tally of all workers.
+    pub fn new(load: &LoadArgs, routers: Vec<String>, tally: Tally) -> Self {
         let per_second = |count: u64| (count as f64 / load.seconds as f64 * 10.0).round() / 10.0;
-        let us = |ns: f64| (ns / 100.0).round() / 10.0;
-        let quantile = |q: f64| us(tally.latency.value_at_quantile(q) as f64);
+        let to_micros = |ns: f64| (ns / 100.0).round() / 10.0;
+        let quantile = |q: f64| to_micros(tally.latency.value_at_quantile(q) as f64);
         Self {
             mode: load.mode,
             routers,
@@ -70,62 +70,62 @@ impl Report {
             errors_by_code: tally.errors,
             verdicts: tally.verdicts,
             latency_us: Latency {
-                mean: us(tally.latency.mean()),
+                mean: to_micros(tally.latency.mean()),
                 p50: quantile(0.5),
                 p99: quantile(0.99),
                 p999: quantile(0.999),
-                max: us(tally.latency.max() as f64),
+                max: to_micros(tally.latency.max() as f64),
             },
         }
     }
 
-    /// Prints the figures.
-    pub fn print(&self, how: Output) -> Result<()> {
-        if how != Output::Text {
+    /// Prints the report as text or JSON.
+    pub fn print(&self, format: Output) -> Result<()> {
+        if format != Output::Text {
             return output::json(self);
         }
-        let Verdicts { clear, listed, unknown, error, false_clear, listed_elsewhere } = self.verdicts;
-        let shown = output::thousands;
+        let VerdictCounts { clear, listed, unknown, error, false_clear, listed_elsewhere } = self.verdicts;
+        let thousands = output::thousands;
         output::line(format_args!(
             "throughput  {} numbers/s ({} in {} s)",
-            shown(self.numbers_per_second as u64),
-            shown(self.numbers),
+            thousands(self.numbers_per_second as u64),
+            thousands(self.numbers),
             self.seconds
         ))?;
         output::line(format_args!(
             "requests    {}/s ({}), {} failed",
-            shown(self.requests_per_second as u64),
-            shown(self.requests),
-            shown(self.errors)
+            thousands(self.requests_per_second as u64),
+            thousands(self.requests),
+            thousands(self.errors)
         ))?;
         for (code, count) in &self.errors_by_code {
-            output::line(format_args!("            {code}: {}", shown(*count)))?;
+            output::line(format_args!("            {code}: {}", thousands(*count)))?;
         }
         let Latency { mean, p50, p99, p999, max } = self.latency_us;
         output::line(format_args!("latency     mean {mean} µs, p50 {p50}, p99 {p99}, p99.9 {p999}, max {max}"))?;
         output::line(format_args!(
             "verdicts    {} CLEAR, {} LISTED, {} UNKNOWN, {} errors",
-            shown(clear),
-            shown(listed),
-            shown(unknown),
-            shown(error)
+            thousands(clear),
+            thousands(listed),
+            thousands(unknown),
+            thousands(error)
         ))?;
         if listed_elsewhere > 0 {
             output::line(format_args!(
                 "            {} LISTED although not in the generated lists",
-                shown(listed_elsewhere)
+                thousands(listed_elsewhere)
             ))?;
         }
         if false_clear > 0 {
             output::line(format_args!(
                 "            {} CLEAR although in the generated lists: were the lists imported?",
-                shown(false_clear)
+                thousands(false_clear)
             ))?;
         }
         Ok(())
     }
 
-    /// 1 if nothing was answered or something was answered wrongly: such figures measure nothing.
+    /// Returns 1 if no number was checked or a listed number came back CLEAR, because such a run is meaningless.
     pub fn exit_code(&self) -> ExitCode {
         match self.numbers > 0 && self.verdicts.false_clear == 0 {
             true => ExitCode::SUCCESS,

@@ -1,4 +1,5 @@
-//! Files of certificates and keys: never readable by others than they should be, never overwritten by mistake, never half there.
+//! File I/O for certificates and keys. Files are created with their final permissions, never overwritten by accident,
+//! and replaced atomically.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
@@ -7,12 +8,12 @@ use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 
-/// Mode of what only its owner may read.
-pub const SECRET: u32 = 0o600;
-/// Mode of what everybody may.
-pub const PUBLIC: u32 = 0o644;
+/// File mode for secrets: only the owner can read them.
+pub const SECRET_MODE: u32 = 0o600;
+/// File mode for world-readable files.
+pub const PUBLIC_MODE: u32 = 0o644;
 
-pub fn make_folder(path: &Path) -> Result<()> {
+pub fn create_dir(path: &Path) -> Result<()> {
     fs::create_dir_all(path).with_context(|| format!("failed to create directory {}", path.display()))
 }
 
@@ -20,23 +21,23 @@ pub fn read(path: &Path) -> Result<String> {
     fs::read_to_string(path).with_context(|| format!("failed to read {}", path.display()))
 }
 
-/// Writes a file that is not there yet.
+/// Writes a new file. Fails if it already exists.
 pub fn write_new(path: &Path, text: &str, mode: u32) -> Result<()> {
     match write(path, text, mode) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
             bail!("{} already exists and was not overwritten", path.display())
         }
-        done => done.with_context(|| format!("failed to write {}", path.display())),
+        result => result.with_context(|| format!("failed to write {}", path.display())),
     }
 }
 
-/// Writes a file in place of the one that may be there: whoever reads it finds one of both, whole.
+/// Creates or atomically replaces a file: a reader sees either the complete old contents or the complete new ones.
 pub fn replace(path: &Path, text: &str, mode: u32) -> Result<()> {
-    let new = path.with_extension("new");
-    // Left by a command that was killed.
-    let _ = fs::remove_file(&new);
-    write(&new, text, mode)
-        .and_then(|()| fs::rename(&new, path))
+    let temp_path = path.with_extension("new");
+    // A killed command may have left this file behind.
+    let _ = fs::remove_file(&temp_path);
+    write(&temp_path, text, mode)
+        .and_then(|()| fs::rename(&temp_path, path))
         .with_context(|| format!("failed to replace {}", path.display()))
 }
 

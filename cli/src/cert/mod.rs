@@ -1,7 +1,8 @@
-//! `dnc cert`: makes what the processes of a cluster need to know each other, on any machine and without a cluster.
+//! `dnc cert`: creates the CA and certificates that a cluster's processes use to authenticate each other. It works
+//! offline.
 //!
-//! A company that has a CA of its own needs none of this: its certificates name a process in a URI, as docs/security/certificates.md says.
-//! [`files`] writes; what stands in a certificate is decided in `dnc_tls::issue`.
+//! A company with its own CA does not need this: its certificates identify a process by URI, as described in
+//! docs/security/certificates.md. [`files`] does the file I/O, and `dnc_tls::issue` defines the certificate contents.
 
 pub mod files;
 
@@ -15,7 +16,7 @@ use dnc_commands::output;
 use dnc_tls::issue::Authority;
 use dnc_tls::{Certificate, Role};
 
-/// Names of the files in a folder of a CA, and of a process.
+/// File names in the directory of a CA or of a process.
 const CA: &str = "ca.pem";
 const CA_KEY: &str = "ca.key";
 const JOIN_TOKENS: &str = "join-tokens";
@@ -26,7 +27,7 @@ const KEY: &str = "key.pem";
 #[derive(Args)]
 pub struct CertArgs {
     #[command(subcommand)]
-    asked: CertCommand,
+    command: CertCommand,
 }
 
 #[derive(Subcommand)]
@@ -35,9 +36,9 @@ enum CertCommand {
     ///
     /// Give ca.pem to all processes and clients. Keep ca.key offline for `dnc cert issue`, or give it to the meta
     /// voters with join-tokens, so that they issue the certificates of nodes and routers.
-    Ca(Ca),
+    Ca(CaArgs),
     /// Issue a certificate for a process. Writes the files that it needs: cert.pem, key.pem and ca.pem.
-    Issue(Issue),
+    Issue(IssueArgs),
     /// Show the identity and expiration date of each certificate in a file.
     Show {
         /// Certificate file (PEM).
@@ -46,7 +47,7 @@ enum CertCommand {
 }
 
 #[derive(Args)]
-struct Ca {
+struct CaArgs {
     /// Output directory for the CA.
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
@@ -59,7 +60,7 @@ struct Ca {
 }
 
 #[derive(Args)]
-struct Issue {
+struct IssueArgs {
     /// Directory that contains the CA.
     #[arg(long, value_name = "DIR")]
     ca: PathBuf,
@@ -83,11 +84,11 @@ struct Issue {
     renew: bool,
 }
 
-/// Does what was asked. Nothing is sent anywhere.
-pub fn run(asked: CertArgs) -> Result<ExitCode> {
-    match asked.asked {
-        CertCommand::Ca(asked) => make_ca(&asked)?,
-        CertCommand::Issue(asked) => issue(&asked)?,
+/// Runs a `dnc cert` subcommand. Makes no network requests.
+pub fn run(args: CertArgs) -> Result<ExitCode> {
+    match args.command {
+        CertCommand::Ca(args) => create_ca(&args)?,
+        CertCommand::Issue(args) => issue(&args)?,
         CertCommand::Show { file } => show(&file)?,
     }
     Ok(ExitCode::SUCCESS)
@@ -97,54 +98,57 @@ fn days(count: u32) -> Duration {
     Duration::from_secs(u64::from(count) * 86_400)
 }
 
-fn make_ca(asked: &Ca) -> Result<()> {
-    let (_, made) = Authority::new(&asked.cluster, days(asked.days))?;
-    files::make_folder(&asked.out)?;
-    files::write_new(&asked.out.join(CA_KEY), &made.key, files::SECRET)?;
-    files::write_new(&asked.out.join(CA), &made.cert, files::PUBLIC)?;
-    files::write_new(&asked.out.join(JOIN_TOKENS), &join_tokens(), files::SECRET)?;
+fn create_ca(args: &CaArgs) -> Result<()> {
+    let (_, issued) = Authority::new(&args.cluster, days(args.days))?;
+    files::create_dir(&args.out)?;
+    files::write_new(&args.out.join(CA_KEY), &issued.key, files::SECRET_MODE)?;
+    files::write_new(&args.out.join(CA), &issued.cert, files::PUBLIC_MODE)?;
+    files::write_new(&args.out.join(JOIN_TOKENS), &join_tokens(), files::SECRET_MODE)?;
     output::line(format_args!(
         "created the CA for cluster {} in {}; keep {CA_KEY} offline, or give it to the voters with \
          {JOIN_TOKENS}",
-        asked.cluster,
-        asked.out.display()
+        args.cluster,
+        args.out.display()
     ))
 }
 
-/// A secret for each role that can join at voters.
+/// Generates the join tokens file: one secret for each role that can get its certificate from the meta voters.
 fn join_tokens() -> String {
     [Role::Node, Role::Router].map(|role| format!("{role} {}\n", *dnc_router::random_secret_key())).concat()
 }
 
-fn issue(asked: &Issue) -> Result<()> {
-    let (cert, key) = (files::read(&asked.ca.join(CA))?, files::read(&asked.ca.join(CA_KEY))?);
+fn issue(args: &IssueArgs) -> Result<()> {
+    let (cert, key) = (files::read(&args.ca.join(CA))?, files::read(&args.ca.join(CA_KEY))?);
     let authority =
-        Authority::open(&cert, &key).with_context(|| format!("failed to load the CA in {}", asked.ca.display()))?;
-    let made = authority.issue(asked.role, &asked.name, &asked.host, days(asked.days))?;
-    files::make_folder(&asked.out)?;
-    let write = if asked.renew { files::replace } else { files::write_new };
-    write(&asked.out.join(KEY), &made.key, files::SECRET)?;
-    write(&asked.out.join(CERT), &made.cert, files::PUBLIC)?;
-    trust(&asked.out.join(CA), authority.pem())?;
-    output::line(format_args!("created the certificate for {} {} in {}", asked.role, asked.name, asked.out.display()))
+        Authority::open(&cert, &key).with_context(|| format!("failed to load the CA in {}", args.ca.display()))?;
+    let issued = authority.issue(args.role, &args.name, &args.host, days(args.days))?;
+    files::create_dir(&args.out)?;
+    let write = if args.renew { files::replace } else { files::write_new };
+    write(&args.out.join(KEY), &issued.key, files::SECRET_MODE)?;
+    write(&args.out.join(CERT), &issued.cert, files::PUBLIC_MODE)?;
+    add_trusted_ca(&args.out.join(CA), authority.pem())?;
+    output::line(format_args!("created the certificate for {} {} in {}", args.role, args.name, args.out.display()))
 }
 
-/// Sees to it that a file of CAs holds this one. The others stay: while one CA is changed for another, both are trusted.
-fn trust(path: &Path, ca: &str) -> Result<()> {
-    let known = if path.exists() { files::read(path)? } else { String::new() };
-    if known.contains(ca.trim()) {
+/// Appends `ca` to the CA bundle at `path` if it is missing. Existing CAs stay, so that both are trusted during a CA
+/// rotation.
+fn add_trusted_ca(path: &Path, ca: &str) -> Result<()> {
+    let bundle = if path.exists() { files::read(path)? } else { String::new() };
+    if bundle.contains(ca.trim()) {
         return Ok(());
     }
-    files::replace(path, &format!("{known}{ca}"), files::PUBLIC)
+    files::replace(path, &format!("{bundle}{ca}"), files::PUBLIC_MODE)
 }
 
 fn show(file: &Path) -> Result<()> {
     let text = files::read(file)?;
-    let all = Certificate::read_all(text.as_bytes()).with_context(|| format!("failed to read {}", file.display()))?;
-    for certificate in all {
-        let left = certificate.not_after.duration_since(SystemTime::now());
-        let left = left.map_or_else(|_| "expired".into(), |left| format!("{} days left", left.as_secs() / 86_400));
-        output::line(format_args!("{certificate} ({left})"))?;
+    let certificates =
+        Certificate::parse_pem(text.as_bytes()).with_context(|| format!("failed to read {}", file.display()))?;
+    for certificate in certificates {
+        let remaining = certificate.not_after.duration_since(SystemTime::now());
+        let remaining = remaining
+            .map_or_else(|_| "expired".into(), |remaining| format!("{} days left", remaining.as_secs() / 86_400));
+        output::line(format_args!("{certificate} ({remaining})"))?;
         if !certificate.hosts.is_empty() {
             output::line(format_args!("  for {}", certificate.hosts.join(", ")))?;
         }
@@ -160,22 +164,22 @@ mod tests {
 
     use super::*;
 
-    fn ca(folder: &Path) -> Result<()> {
-        make_ca(&Ca { out: folder.to_owned(), cluster: "test".into(), days: 30 })
+    fn create_test_ca(dir: &Path) -> Result<()> {
+        create_ca(&CaArgs { out: dir.to_owned(), cluster: "test".into(), days: 30 })
     }
 
-    fn node(ca: &Path, out: &Path, renew: bool) -> Result<()> {
+    fn issue_node_cert(ca: &Path, out: &Path, renew: bool) -> Result<()> {
         let host = vec!["node-1.example".into(), "10.0.0.7".into()];
         let (ca, out) = (ca.to_owned(), out.to_owned());
-        issue(&Issue { ca, role: Role::Node, name: "node-1".into(), host, out, days: 30, renew })
+        issue(&IssueArgs { ca, role: Role::Node, name: "node-1".into(), host, out, days: 30, renew })
     }
 
     #[test]
-    fn what_is_issued_makes_a_process_and_its_key_is_for_its_owner_alone() {
-        let folder = tempfile::tempdir().unwrap();
-        let (authority, out) = (folder.path().join("ca"), folder.path().join("node-1"));
-        ca(&authority).unwrap();
-        node(&authority, &out, false).unwrap();
+    fn issued_files_load_and_secrets_are_owner_only() {
+        let dir = tempfile::tempdir().unwrap();
+        let (authority, out) = (dir.path().join("ca"), dir.path().join("node-1"));
+        create_test_ca(&authority).unwrap();
+        issue_node_cert(&authority, &out, false).unwrap();
         let files = Files { cert: out.join(CERT), key: out.join(KEY), ca: out.join(CA) };
         let (own, trusted) = Tls::load(&files, &[Role::Node]).unwrap().certificates();
         assert_eq!(own.unwrap().hosts, ["node-1.example", "10.0.0.7"]);
@@ -186,30 +190,30 @@ mod tests {
     }
 
     #[test]
-    fn a_ca_comes_with_join_tokens_that_voters_take() {
-        let folder = tempfile::tempdir().unwrap();
-        ca(folder.path()).unwrap();
-        let file = |name| folder.path().join(name);
+    fn ca_includes_valid_join_tokens() {
+        let dir = tempfile::tempdir().unwrap();
+        create_test_ca(dir.path()).unwrap();
+        let file = |name| dir.path().join(name);
         let (cert, key, join_tokens) = (file(CA), file(CA_KEY), file(JOIN_TOKENS));
-        dnc_meta::Issuer { cert, key, join_tokens, valid: days(1) }.check().unwrap();
+        dnc_meta::Issuer { cert, key, join_tokens, validity: days(1) }.check().unwrap();
     }
 
     #[test]
-    fn nothing_is_overwritten_unless_it_is_renewed_and_no_ca_is_forgotten() {
-        let folder = tempfile::tempdir().unwrap();
-        let (old, new, out) = (folder.path().join("old"), folder.path().join("new"), folder.path().join("node-1"));
-        ca(&old).unwrap();
-        ca(&new).unwrap();
-        assert!(ca(&old).unwrap_err().to_string().contains("already exists"));
-        node(&old, &out, false).unwrap();
+    fn only_renew_overwrites_and_it_keeps_old_cas() {
+        let dir = tempfile::tempdir().unwrap();
+        let (old, new, out) = (dir.path().join("old"), dir.path().join("new"), dir.path().join("node-1"));
+        create_test_ca(&old).unwrap();
+        create_test_ca(&new).unwrap();
+        assert!(create_test_ca(&old).unwrap_err().to_string().contains("already exists"));
+        issue_node_cert(&old, &out, false).unwrap();
         let before = files::read(&out.join(CERT)).unwrap();
-        assert!(node(&new, &out, false).unwrap_err().to_string().contains("already exists"));
+        assert!(issue_node_cert(&new, &out, false).unwrap_err().to_string().contains("already exists"));
         assert_eq!(files::read(&out.join(CERT)).unwrap(), before);
         for _ in 0..2 {
-            node(&new, &out, true).unwrap();
+            issue_node_cert(&new, &out, true).unwrap();
         }
         assert_ne!(files::read(&out.join(CERT)).unwrap(), before);
-        let trusted = Certificate::read_all(files::read(&out.join(CA)).unwrap().as_bytes()).unwrap();
+        let trusted = Certificate::parse_pem(files::read(&out.join(CA)).unwrap().as_bytes()).unwrap();
         assert_eq!(trusted.len(), 2, "both CAs, each once");
     }
 }

@@ -1,36 +1,36 @@
-//! `DNC_` variables as settings.
+//! Reads settings from `DNC_` environment variables.
 
 use figment::providers::{Format, Toml};
 use figment::value::{Dict, Map, Tag, Value};
 use figment::{Metadata, Profile, Provider};
 
 const PREFIX: &str = "DNC_";
-/// Stands for the dot of a nested key: `DNC_RAFT__HEARTBEAT_MS` is `raft.heartbeat_ms`.
-const NESTED: &str = "__";
+/// Replaces the dot in a nested key: `DNC_RAFT__HEARTBEAT_MS` is `raft.heartbeat_ms`.
+const KEY_SEPARATOR: &str = "__";
 
-static TEXT: Value = Value::String(Tag::Default, String::new());
+static STRING_DEFAULT: Value = Value::String(Tag::Default, String::new());
 
-/// The settings that variables give.
-pub struct Variables(Dict);
+/// A figment provider for the settings from environment variables.
+pub struct EnvProvider(Dict);
 
-impl Variables {
-    /// Takes the variables that name a known setting. What type a value has is what the known setting says, so that a zone
-    /// named `1` stays a text; a list is separated by commas.
-    pub fn read(known: &Dict, variables: &[(String, String)]) -> Self {
-        let mut given = Dict::new();
+impl EnvProvider {
+    /// Collects the variables that match a key in `defaults`. Each value is parsed as the type of its default, so a
+    /// zone named `1` stays a string. Lists are comma-separated.
+    pub fn read(defaults: &Dict, variables: &[(String, String)]) -> Self {
+        let mut settings = Dict::new();
         for (name, text) in variables {
             let Some(key) = name.strip_prefix(PREFIX) else { continue };
             let key = key.to_lowercase();
-            let path: Vec<&str> = key.split(NESTED).collect();
-            if let Some(expected) = find(known, &path) {
-                insert(&mut given, &path, value(text, expected));
+            let path: Vec<&str> = key.split(KEY_SEPARATOR).collect();
+            if let Some(expected) = find_default(defaults, &path) {
+                insert(&mut settings, &path, parse_value(text, expected));
             }
         }
-        Self(given)
+        Self(settings)
     }
 }
 
-impl Provider for Variables {
+impl Provider for EnvProvider {
     fn metadata(&self) -> Metadata {
         Metadata::named("DNC_ environment variable")
     }
@@ -40,31 +40,31 @@ impl Provider for Variables {
     }
 }
 
-fn find<'a>(known: &'a Dict, path: &[&str]) -> Option<&'a Value> {
+fn find_default<'a>(defaults: &'a Dict, path: &[&str]) -> Option<&'a Value> {
     let (first, rest) = path.split_first()?;
-    match (known.get(*first)?, rest) {
-        // A table that is empty by default takes any keys, whole or one by one.
+    match (defaults.get(*first)?, rest) {
+        // A table that is empty by default accepts any keys, either as one inline table or as one variable per key.
         (table @ Value::Dict(_, inner), []) => inner.is_empty().then_some(table),
-        (Value::Dict(_, inner), [_]) if inner.is_empty() => Some(&TEXT),
+        (Value::Dict(_, inner), [_]) if inner.is_empty() => Some(&STRING_DEFAULT),
         (value, []) => Some(value),
-        (Value::Dict(_, inner), rest) => find(inner, rest),
+        (Value::Dict(_, inner), rest) => find_default(inner, rest),
         _ => None,
     }
 }
 
-fn insert(given: &mut Dict, path: &[&str], value: Value) {
+fn insert(settings: &mut Dict, path: &[&str], value: Value) {
     let Some((first, rest)) = path.split_first() else { return };
     if rest.is_empty() {
-        given.insert((*first).to_owned(), value);
+        settings.insert((*first).to_owned(), value);
         return;
     }
-    let inner = given.entry((*first).to_owned()).or_insert_with(|| Value::from(Dict::new()));
+    let inner = settings.entry((*first).to_owned()).or_insert_with(|| Value::from(Dict::new()));
     if let Value::Dict(_, inner) = inner {
         insert(inner, rest, value);
     }
 }
 
-fn value(text: &str, expected: &Value) -> Value {
+fn parse_value(text: &str, expected: &Value) -> Value {
     match expected {
         Value::String(..) => Value::from(text),
         Value::Array(..) => {
@@ -72,13 +72,13 @@ fn value(text: &str, expected: &Value) -> Value {
                 text.split(',').map(str::trim).filter(|part| !part.is_empty()).map(Value::from).collect();
             Value::from(parts)
         }
-        // An inline TOML table. Anything else stays a text, and is rejected where the setting is typed.
+        // An inline TOML table. Anything else stays a string, which deserialization rejects.
         Value::Dict(..) => {
             let table =
                 Toml::from_str::<Dict>(&format!("table = {text}")).ok().and_then(|mut parsed| parsed.remove("table"));
             table.unwrap_or_else(|| Value::from(text))
         }
-        // Reads numbers and truth values; what is neither stays a text, and is refused where the setting is typed.
+        // Parses numbers and booleans. Anything else stays a string, which deserialization rejects.
         _ => text.parse().expect("parsing a value falls back to text"),
     }
 }

@@ -1,9 +1,9 @@
-//! Settings of the servers: defaults, then a TOML file, then `DNC_` variables, then flags.
+//! Loads server settings. In increasing priority: defaults, a TOML file, `DNC_` environment variables, flags.
 //!
-//! A role's settings are those of its process and those of what runs in it; their defaults name every key there is, and
-//! [`load`] lays the sources over them. A key in the file that no setting has is an error, since a misspelt limit must not
-//! be a limit that is not there. Variables of other names are left alone: the environment belongs to others too. Start at
-//! [`load`]; `env` reads variables.
+//! A server role has two groups of settings: those of the process, and the options of the server that runs in it. Their
+//! defaults define the valid keys, and [`load`] merges the other sources over them. An unknown key in the file is an
+//! error, so that a misspelled limit is not silently ignored. Unknown environment variables are ignored, because other
+//! programs share the environment. Start at [`load`].
 
 mod env;
 
@@ -17,21 +17,21 @@ use figment::{Figment, Metadata, Profile, Provider};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// A setting, by its key; displayed as the three ways to give it.
+/// A setting's key. It displays as the three ways to set it: flag, environment variable and configuration file key.
 #[derive(Clone, Copy, Debug)]
 pub struct Setting(pub &'static str);
 
-/// Reads a role's settings from all their sources: those of the process, and those of what runs in it. Given are the
-/// defaults, which also say what keys there are.
+/// Loads a role's process settings and server options from all sources. `process` and `options` are the defaults, which
+/// also define the valid keys.
 pub fn load<P, O>(file: Option<&Path>, flags: &impl Serialize, process: P, options: O) -> Result<(P, O)>
 where
     P: Serialize + DeserializeOwned,
     O: Serialize + DeserializeOwned,
 {
-    // A name or value that is not UTF-8 is no setting of ours.
+    // A variable whose name or value is not UTF-8 cannot be a dnc setting.
     let variables =
         std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-    let sources = Sources { file, variables: variables.collect(), flags: given(flags)? };
+    let sources = Sources { file, variables: variables.collect(), flags: explicit_flags(flags)? };
     sources.load(process, options)
 }
 
@@ -42,38 +42,38 @@ struct Sources<'a> {
     flags: Dict,
 }
 
-/// A source reduced to the keys that someone knows.
-struct Only<'a, S>(S, &'a Dict);
+/// A provider filtered to the top-level keys of the given defaults.
+struct KnownKeys<'a, S>(S, &'a Dict);
 
-fn given(flags: &impl Serialize) -> Result<Dict> {
-    let mut given = dict(&Serialized::defaults(flags))?;
+fn explicit_flags(flags: &impl Serialize) -> Result<Dict> {
+    let mut given = to_dict(&Serialized::defaults(flags))?;
     given.retain(|_, value| !matches!(value, Value::Empty(..)));
     Ok(given)
 }
 
-fn dict(source: &impl Provider) -> Result<Dict> {
+fn to_dict(source: &impl Provider) -> Result<Dict> {
     Ok(source.data()?.remove(&Profile::Default).unwrap_or_default())
 }
 
-/// The first key, dotted, that is given and not known.
-fn unknown_key(given: &Dict, known: &Dict, parent: &str) -> Option<String> {
+/// Returns the dotted path of the first key in `given` that is not in `defaults`.
+fn unknown_key(given: &Dict, defaults: &Dict, parent: &str) -> Option<String> {
     for (key, value) in given {
-        let full = format!("{parent}{key}");
-        let Some(expected) = known.get(key) else {
-            return Some(full);
+        let dotted = format!("{parent}{key}");
+        let Some(expected) = defaults.get(key) else {
+            return Some(dotted);
         };
-        if let (Value::Dict(_, given), Value::Dict(_, known)) = (value, expected)
-            // A table that is empty by default takes any keys.
-            && !known.is_empty()
-            && let Some(found) = unknown_key(given, known, &format!("{full}."))
+        if let (Value::Dict(_, given), Value::Dict(_, defaults)) = (value, expected)
+            // A table that is empty by default accepts any keys.
+            && !defaults.is_empty()
+            && let Some(unknown) = unknown_key(given, defaults, &format!("{dotted}."))
         {
-            return Some(found);
+            return Some(unknown);
         }
     }
     None
 }
 
-fn reason(error: &figment::Error) -> String {
+fn describe_error(error: &figment::Error) -> String {
     let source = error.metadata.as_ref().map(|metadata| match &metadata.source {
         Some(source) => format!(" ({source})"),
         None => format!(" ({})", metadata.name),
@@ -89,44 +89,46 @@ impl Sources<'_> {
         P: Serialize + DeserializeOwned,
         O: Serialize + DeserializeOwned,
     {
-        let process = dict(&Serialized::defaults(process))?;
-        let options = dict(&Serialized::defaults(options))?;
-        self.refuse_unknown_keys(&process, &options)?;
-        Ok((self.part(&process)?, self.part(&options)?))
+        let process = to_dict(&Serialized::defaults(process))?;
+        let options = to_dict(&Serialized::defaults(options))?;
+        self.reject_unknown_keys(&process, &options)?;
+        Ok((self.extract(&process)?, self.extract(&options)?))
     }
 
-    fn refuse_unknown_keys(&self, process: &Dict, options: &Dict) -> Result<()> {
+    fn reject_unknown_keys(&self, process: &Dict, options: &Dict) -> Result<()> {
         let Some(path) = self.file else { return Ok(()) };
-        let shown = path.display();
-        // Read here first: figment would take a folder, or a file that may not be read, for an empty one.
-        let text = std::fs::read_to_string(path).with_context(|| format!("read the configuration file {shown}"))?;
-        let given = dict(&Toml::string(&text)).with_context(|| format!("read the configuration file {shown}"))?;
-        let mut known = process.clone();
-        known.extend(options.clone());
-        match unknown_key(&given, &known, "") {
+        let display_path = path.display();
+        // Read the file here first, because figment treats a directory or an unreadable file as empty.
+        let text =
+            std::fs::read_to_string(path).with_context(|| format!("read the configuration file {display_path}"))?;
+        let given =
+            to_dict(&Toml::string(&text)).with_context(|| format!("read the configuration file {display_path}"))?;
+        let mut defaults = process.clone();
+        defaults.extend(options.clone());
+        match unknown_key(&given, &defaults, "") {
             None => Ok(()),
             Some(key) => {
-                let keys = known.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
-                bail!("unknown key `{key}` in the configuration file {shown}; valid keys: {keys}")
+                let keys = defaults.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
+                bail!("unknown key `{key}` in the configuration file {display_path}; valid keys: {keys}")
             }
         }
     }
 
-    fn part<C: DeserializeOwned>(&self, known: &Dict) -> Result<C> {
-        let mut settings = Figment::from(Serialized::defaults(known));
+    fn extract<C: DeserializeOwned>(&self, defaults: &Dict) -> Result<C> {
+        let mut settings = Figment::from(Serialized::defaults(defaults));
         if let Some(path) = self.file {
-            settings = settings.merge(Only(Toml::file_exact(path), known));
+            settings = settings.merge(KnownKeys(Toml::file_exact(path), defaults));
         }
-        settings = settings.merge(env::Variables::read(known, &self.variables));
-        settings = settings.merge(Only(Serialized::defaults(&self.flags), known));
+        settings = settings.merge(env::EnvProvider::read(defaults, &self.variables));
+        settings = settings.merge(KnownKeys(Serialized::defaults(&self.flags), defaults));
         settings.extract().map_err(|error| {
-            let reasons: Vec<String> = error.into_iter().map(|one| reason(&one)).collect();
+            let reasons: Vec<String> = error.into_iter().map(|cause| describe_error(&cause)).collect();
             anyhow!("{}", reasons.join("; "))
         })
     }
 }
 
-impl<S: Provider> Provider for Only<'_, S> {
+impl<S: Provider> Provider for KnownKeys<'_, S> {
     fn metadata(&self) -> Metadata {
         self.0.metadata()
     }
@@ -143,7 +145,7 @@ impl<S: Provider> Provider for Only<'_, S> {
 // === impl Setting ===
 
 impl Setting {
-    /// The error that it is missing.
+    /// Returns the error for a required setting that is not set.
     pub fn missing(self) -> anyhow::Error {
         anyhow!("missing setting: set {self}")
     }
@@ -194,13 +196,13 @@ mod tests {
     }
 
     fn read(file: Option<&str>, variables: &[(&str, &str)], flags: Flags) -> Result<Settings> {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("dnc.toml");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("dnc.toml");
         std::fs::write(&path, file.unwrap_or_default()).unwrap();
         let sources = Sources {
             file: file.map(|_| path.as_path()),
             variables: variables.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect(),
-            flags: given(&flags).unwrap(),
+            flags: explicit_flags(&flags).unwrap(),
         };
         let (_, settings) = sources.load(Process { listen: "a:1".into() }, Settings::default())?;
         Ok(settings)
@@ -208,8 +210,8 @@ mod tests {
 
     #[test]
     fn a_role_map_is_read_from_the_file_and_from_variables() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("router.toml");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("router.toml");
         std::fs::write(&path, "[jwt.role_map]\n\"Floor Leads\" = \"compliance\"").unwrap();
         let variables =
             [("DNC_JWT__ROLE_MAP", r#"{ "ops.Team" = "operator" }"#), ("DNC_JWT__ROLE_MAP__AGENTS", "telephony")];
@@ -220,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn each_source_overrides_those_before() {
+    fn later_sources_override_earlier_ones() {
         let file = "listen = \"b:2\"\nid = 1\nzone = \"file\"\nmeta = [\"file\"]\n[raft]\nheartbeat_ms = 7\n";
         let variables = [("DNC_ZONE", "7"), ("DNC_META", "x:1, y:2"), ("DNC_LOG", "debug")];
         let flags = Flags { id: Some(9), meta: None };
@@ -234,12 +236,12 @@ mod tests {
     }
 
     #[test]
-    fn without_sources_the_defaults_hold() {
+    fn defaults_apply_without_sources() {
         assert_eq!(read(None, &[], Flags::default()).unwrap(), Settings::default());
     }
 
     #[test]
-    fn a_variable_reaches_a_nested_setting() {
+    fn env_var_sets_nested_setting() {
         let settings = read(None, &[("DNC_RAFT__HEARTBEAT_MS", "250")], Flags::default()).unwrap();
         assert_eq!(settings.raft.heartbeat_ms, 250);
     }
@@ -247,22 +249,22 @@ mod tests {
     #[test]
     fn an_unknown_key_in_the_file_is_an_error_that_names_it() {
         for (file, key) in [("idd = 1", "`idd`"), ("[raft]\nheartbeat = 1", "`raft.heartbeat`")] {
-            let refused = read(Some(file), &[], Flags::default()).unwrap_err().to_string();
-            assert!(refused.contains(key), "{refused}");
-            assert!(refused.contains("dnc.toml"), "{refused}");
+            let error = read(Some(file), &[], Flags::default()).unwrap_err().to_string();
+            assert!(error.contains(key), "{error}");
+            assert!(error.contains("dnc.toml"), "{error}");
         }
     }
 
     #[test]
     fn a_value_of_the_wrong_type_is_an_error_that_names_its_key_and_source() {
-        let refused = read(Some("id = \"one\""), &[], Flags::default()).unwrap_err().to_string();
-        assert!(refused.contains("`id`") && refused.contains("dnc.toml"), "{refused}");
-        let refused = read(None, &[("DNC_ID", "one")], Flags::default()).unwrap_err().to_string();
-        assert!(refused.contains("`id`") && refused.contains("DNC_"), "{refused}");
+        let error = read(Some("id = \"one\""), &[], Flags::default()).unwrap_err().to_string();
+        assert!(error.contains("`id`") && error.contains("dnc.toml"), "{error}");
+        let error = read(None, &[("DNC_ID", "one")], Flags::default()).unwrap_err().to_string();
+        assert!(error.contains("`id`") && error.contains("DNC_"), "{error}");
     }
 
     #[test]
-    fn a_missing_setting_is_named_in_all_three_ways() {
+    fn missing_setting_error_names_flag_env_var_and_key() {
         let error = Setting("data_dir").missing().to_string();
         assert!(error.contains("--data-dir, DNC_DATA_DIR or `data_dir` in the configuration file"), "{error}");
     }

@@ -1,4 +1,4 @@
-//! What `dnc dev` says once it is ready.
+//! The banner that `dnc dev` prints when it is ready.
 
 use std::fs::File;
 use std::net::SocketAddr;
@@ -6,45 +6,49 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use dnc_commands::connection::USUAL_ROUTER;
+use dnc_commands::connection::DEFAULT_ROUTER;
 use dnc_integrations::Listeners;
 
-/// Where it is. The lines that begin with `gRPC` and `HTTP` are for scripts too: they do not change.
-pub fn addresses(folder: &Path, grpc: SocketAddr, http: SocketAddr) -> String {
-    let folder = folder.display();
+/// Formats the data directory and listen addresses. Scripts parse the lines that start with `gRPC` and `HTTP`, so those
+/// must not change.
+pub fn addresses(data_dir: &Path, grpc: SocketAddr, http: SocketAddr) -> String {
+    let data_dir = data_dir.display();
     format!(
         "\
-ready: three meta voters, three nodes and a router, data in {folder}
+ready: three meta voters, three nodes and a router, data in {data_dir}
 
   gRPC  http://{grpc}
   HTTP  http://{http}   (the console for a browser; also /metrics, /healthz, /readyz)"
     )
 }
 
-/// A further line for each listener of the integrations that is on.
+/// Formats one line for each enabled integration listener.
 pub fn integrations(Listeners { http, resp, sip, sip_tls }: Listeners) -> String {
-    let all =
+    let listeners =
         [("Integrations  http://", http), ("Redis  redis://", resp), ("SIP  sip:", sip), ("SIP TLS  sips:", sip_tls)];
-    all.into_iter().filter_map(|(label, listener)| Some(format!("\n  {label}{}", listener?.address))).collect()
+    listeners.into_iter().filter_map(|(label, listener)| Some(format!("\n  {label}{}", listener?.address))).collect()
 }
 
-/// Whether what is printed goes to systemd's journal.
-pub fn goes_to_journal() -> bool {
-    std::env::var("JOURNAL_STREAM").is_ok_and(|named| is_stream(&named, std::io::stdout().as_fd()))
+/// Whether stdout is connected to the systemd journal.
+pub fn stdout_is_journal() -> bool {
+    std::env::var("JOURNAL_STREAM").is_ok_and(|stream_id| is_stream(&stream_id, std::io::stdout().as_fd()))
 }
 
-/// Whether this is the stream named `DEVICE:INODE`. The name alone says nothing: a process inherits it whatever its output is.
-fn is_stream(named: &str, output: BorrowedFd<'_>) -> bool {
-    let found = output.try_clone_to_owned().and_then(|output| File::from(output).metadata());
-    found.is_ok_and(|found| named == format!("{}:{}", found.dev(), found.ino()))
+/// Whether `output` is the stream identified by `DEVICE:INODE`. The mere presence of `JOURNAL_STREAM` proves nothing,
+/// because a process inherits it even if its output is redirected.
+fn is_stream(stream_id: &str, output: BorrowedFd<'_>) -> bool {
+    let metadata = output.try_clone_to_owned().and_then(|output| File::from(output).metadata());
+    metadata.is_ok_and(|metadata| stream_id == format!("{}:{}", metadata.dev(), metadata.ino()))
 }
 
-/// What to try next. It is not for a service, whose callers would take the example's list for a real one.
+/// Formats the commands to try next. Do not show them when running as a service, whose clients would mistake the sample
+/// list for a real one.
 ///
-/// Where commands `go_elsewhere` by a context or a variable, the example must not follow them: it would load its list into that cluster.
-pub fn example(grpc: SocketAddr, http: SocketAddr, go_elsewhere: bool) -> String {
+/// `has_router_override` means that a saved context or an environment variable selects a router. The example then sets
+/// the router explicitly, so that it does not import the sample list into that other cluster.
+pub fn example(grpc: SocketAddr, http: SocketAddr, has_router_override: bool) -> String {
     let router = match format!("http://{grpc}") {
-        usual if usual == USUAL_ROUTER && !go_elsewhere => String::new(),
+        url if url == DEFAULT_ROUTER && !has_router_override => String::new(),
         other => format!("  unset DNC_CONTEXT; export DNC_ROUTER={other}\n"),
     };
     format!(
@@ -68,19 +72,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn output_that_goes_elsewhere_is_not_the_journal_whose_name_was_inherited() {
+    fn redirected_output_is_not_the_journal() {
         let [journal, other] = [(); 2].map(|()| tempfile::tempfile().unwrap());
-        let found = journal.metadata().unwrap();
-        let named = format!("{}:{}", found.dev(), found.ino());
-        assert!(is_stream(&named, journal.as_fd()));
-        assert!(!is_stream(&named, other.as_fd()));
+        let metadata = journal.metadata().unwrap();
+        let stream_id = format!("{}:{}", metadata.dev(), metadata.ino());
+        assert!(is_stream(&stream_id, journal.as_fd()));
+        assert!(!is_stream(&stream_id, other.as_fd()));
     }
 
     #[test]
-    fn clients_are_told_where_the_router_is_only_when_they_need_to_be() {
+    fn example_sets_router_only_when_needed() {
         let (grpc, http) = ("127.0.0.1:7400".parse().unwrap(), "127.0.0.1:7480".parse().unwrap());
-        let usual = example(grpc, http, false);
-        assert!(!usual.contains("DNC_ROUTER"), "{usual}");
+        let on_default_port = example(grpc, http, false);
+        assert!(!on_default_port.contains("DNC_ROUTER"), "{on_default_port}");
         let other = example("127.0.0.1:9".parse().unwrap(), http, false);
         assert!(example(grpc, http, true).contains("DNC_ROUTER=http://127.0.0.1:7400"));
         assert!(other.contains("DNC_ROUTER=http://127.0.0.1:9"), "{other}");

@@ -1,4 +1,4 @@
-//! The parts of the cluster and their wiring.
+//! Starts and supervises the components of an in-process cluster: 3 meta voters, 3 nodes and a router.
 
 use std::future::Future;
 use std::net::TcpListener;
@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
-use dnc_consensus::Disk;
+use dnc_consensus::DiskMonitor;
 use dnc_data_dir::Owner;
 use dnc_meta::owner;
 use dnc_router::AuditOptions;
@@ -16,84 +16,89 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use crate::listen::{Bound, bind_loopback};
+use crate::listen::{BoundSocket, bind_loopback};
 use crate::recorder::Metrics;
 use crate::secret_key;
 
 const VOTERS: u64 = 3;
 const NODES: u64 = 3;
 
-/// All parts, running.
+/// A running in-process cluster.
 pub struct Cluster {
-    parts: JoinSet<(String, Result<()>)>,
+    components: JoinSet<(String, Result<()>)>,
     ready: Vec<(String, watch::Receiver<bool>)>,
     stop: CancellationToken,
-    /// Stops voters and nodes, once the router has given them its last counts and records.
-    after_router: CancellationToken,
+    /// Stops the voters and nodes. Canceled after the router exits, so that it can first flush its counters and audit
+    /// records to them.
+    stop_backends: CancellationToken,
 }
 
 /// Sockets of a voter or a node.
 struct Sockets {
-    service: Bound,
-    raft: Bound,
+    service: BoundSocket,
+    raft: BoundSocket,
 }
 
 impl Cluster {
-    /// Starts all parts. Sockets are bound first, so that everybody's address is known before anybody starts; they are
-    /// others at each start, and the parts tell each other. `router` has the settings that the wiring does not decide.
+    /// Starts all components. Sockets are bound first, so that addresses are known before the components start. The
+    /// ports change on every start, and the components advertise them to each other. `router` supplies the settings
+    /// that this function does not override.
     pub fn start(
-        folder: &Path,
+        dir: &Path,
         router: dnc_router::Options,
         grpc: TcpListener,
         http: TcpListener,
         metrics: Metrics,
         stop: &CancellationToken,
     ) -> Result<Self> {
-        let listeners = dnc_router::Listeners { grpc, http, integrations: Default::default(), tls: Tls::clear() };
-        Self::start_on(folder, router, listeners, metrics, stop)
+        let listeners = dnc_router::Listeners { grpc, http, integrations: Default::default(), tls: Tls::plaintext() };
+        Self::start_with_listeners(dir, router, listeners, metrics, stop)
     }
 
-    /// The same with all of the router's listeners.
-    pub fn start_on(
-        folder: &Path,
+    /// Like `start`, but takes all of the router's listeners.
+    pub fn start_with_listeners(
+        dir: &Path,
         router: dnc_router::Options,
         listeners: dnc_router::Listeners,
         metrics: Metrics,
         stop: &CancellationToken,
     ) -> Result<Self> {
         let mut cluster = Self {
-            parts: JoinSet::new(),
+            components: JoinSet::new(),
             ready: Vec::new(),
             stop: stop.clone(),
-            after_router: CancellationToken::new(),
+            stop_backends: CancellationToken::new(),
         };
         let sockets = (1..=VOTERS).map(|id| Ok((id, Sockets::bind()?))).collect::<Result<Vec<_>>>()?;
         let meta: Vec<String> = sockets.iter().map(|(_, sockets)| sockets.service.address.to_string()).collect();
         let voters: Vec<dnc_meta::Voter> = sockets.iter().map(|(id, sockets)| sockets.voter(*id)).collect();
 
         for (id, Sockets { service, raft }) in sockets {
-            let folder = part_folder(folder, &format!("meta-{id}"))?;
-            owner::check(&folder, Owner::Voter(id))?;
-            let options =
-                dnc_meta::Options { is_one_process: true, ..dnc_meta::Options::new(id, folder, voters.clone()) };
-            let listeners =
-                dnc_meta::Listeners { service: service.listener, raft: raft.listener, tls: Tls::clear(), issuer: None };
-            cluster.part(format!("meta voter {id}"), |ready, stop| async move {
-                match dnc_meta::run(options, listeners, Disk::default(), ready.clone(), stop.clone()).await {
-                    // The others go on without it, at the next start too.
-                    Err(removed) if removed.is_removal() => {
-                        warn!("{:#}", anyhow!(removed));
+            let dir = create_subdir(dir, &format!("meta-{id}"))?;
+            owner::check(&dir, Owner::Voter(id))?;
+            let options = dnc_meta::Options { is_one_process: true, ..dnc_meta::Options::new(id, dir, voters.clone()) };
+            let listeners = dnc_meta::Listeners {
+                service: service.listener,
+                raft: raft.listener,
+                tls: Tls::plaintext(),
+                issuer: None,
+            };
+            cluster.spawn_component(format!("meta voter {id}"), |ready, stop| async move {
+                match dnc_meta::run(options, listeners, DiskMonitor::default(), ready.clone(), stop.clone()).await {
+                    // This voter was removed. The cluster continues without it, also after a restart.
+                    Err(error) if error.is_removal() => {
+                        warn!("{:#}", anyhow!(error));
                         ready.send_replace(true);
                         stop.cancelled().await;
                         Ok(())
                     }
-                    ended => Ok(ended?),
+                    exit => Ok(exit?),
                 }
             });
         }
         for id in 1..=NODES {
             let Sockets { service, raft } = Sockets::bind()?;
-            let data_dir = part_folder(folder, &format!("node-{id}"))?;
+            let data_dir = create_subdir(dir, &format!("node-{id}"))?;
             owner::check(&data_dir, Owner::Node(None))?;
             let options = dnc_node::Options {
                 data_dir,
@@ -103,107 +108,108 @@ impl Cluster {
                 meta: meta.clone(),
                 ..dnc_node::Options::default()
             };
-            let listeners = dnc_node::Listeners { service: service.listener, raft: raft.listener, tls: Tls::clear() };
-            cluster.part(format!("node {id}"), |ready, stop| async move {
-                Ok(dnc_node::run(options, listeners, Disk::default(), ready, stop).await?)
+            let listeners =
+                dnc_node::Listeners { service: service.listener, raft: raft.listener, tls: Tls::plaintext() };
+            cluster.spawn_component(format!("node {id}"), |ready, stop| async move {
+                Ok(dnc_node::run(options, listeners, DiskMonitor::default(), ready, stop).await?)
             });
         }
         let options = dnc_router::Options {
             meta,
-            spool_dir: part_folder(folder, "spool")?,
-            secret_key_file: secret_key::file(folder, "secret.key")?,
-            // Webhooks may go to what a developer runs on the same machine.
+            spool_dir: create_subdir(dir, "spool")?,
+            secret_key_file: secret_key::ensure_file(dir, "secret.key")?,
+            // Allow webhooks to a developer's local services.
             events: dnc_router::EventOptions {
                 private_targets: vec!["127.0.0.0/8".parse()?, "::1/128".parse()?],
                 ..Default::default()
             },
             ..router
         };
-        let (stop, then_the_others) = (stop.clone(), cluster.after_router.clone().drop_guard());
-        cluster.part("router".into(), |ready, _| async move {
-            let _then_the_others = then_the_others;
+        let (stop, stop_backends_guard) = (stop.clone(), cluster.stop_backends.clone().drop_guard());
+        cluster.spawn_component("router".into(), |ready, _| async move {
+            let _stop_backends_guard = stop_backends_guard;
             Ok(dnc_router::run(options, listeners, metrics, ready, stop).await?)
         });
         Ok(cluster)
     }
 
-    /// Waits until all parts are ready: true. False if it is to stop before. A part that ends, or one that is not ready
-    /// in time, is an error.
-    pub async fn ready(&mut self, limit: Duration) -> Result<bool> {
-        let waited = self.ready.clone();
-        let all = async {
-            for (_, mut ready) in waited {
-                // A part that is gone never becomes ready; that it ended is told below.
+    /// Returns true when all components are ready, or false if shutdown is requested first. Fails if a component exits
+    /// or is not ready within `timeout`.
+    pub async fn wait_ready(&mut self, timeout: Duration) -> Result<bool> {
+        let receivers = self.ready.clone();
+        let all_ready = async {
+            for (_, mut ready) in receivers {
+                // A component that exited never becomes ready. The `select!` below reports its exit.
                 if ready.wait_for(|ready| *ready).await.is_err() {
                     std::future::pending::<()>().await;
                 }
             }
         };
         tokio::select! {
-            () = all => return Ok(true),
+            () = all_ready => return Ok(true),
             () = self.stop.cancelled() => return Ok(false),
-            Some(ended) = self.parts.join_next() => early(ended)?,
-            () = tokio::time::sleep(limit) => {}
+            Some(exit) = self.components.join_next() => unexpected_exit(exit)?,
+            () = tokio::time::sleep(timeout) => {}
         }
-        let late: Vec<&str> =
+        let not_ready: Vec<&str> =
             self.ready.iter().filter(|(_, ready)| !*ready.borrow()).map(|(name, _)| name.as_str()).collect();
-        bail!("not ready within {} s: {}", limit.as_secs(), late.join(", "))
+        bail!("not ready within {} s: {}", timeout.as_secs(), not_ready.join(", "))
     }
 
-    /// Waits until all parts have ended. The first that ends by itself ends the others, and is an error.
-    pub async fn ended(mut self) -> Result<()> {
+    /// Waits for all components to exit. If one exits unexpectedly, stops the others and returns an error.
+    pub async fn join(mut self) -> Result<()> {
         let mut outcome = Ok(());
-        while let Some(ended) = self.parts.join_next().await {
-            let by_itself = !self.stop.is_cancelled();
+        while let Some(exit) = self.components.join_next().await {
+            let is_unexpected = !self.stop.is_cancelled();
             self.stop.cancel();
             if outcome.is_ok() {
-                outcome = if by_itself { early(ended) } else { failure(ended) };
+                outcome = if is_unexpected { unexpected_exit(exit) } else { shutdown_result(exit) };
             }
         }
         outcome
     }
 
-    fn part<F>(&mut self, name: String, run: impl FnOnce(watch::Sender<bool>, CancellationToken) -> F)
+    fn spawn_component<F>(&mut self, name: String, run: impl FnOnce(watch::Sender<bool>, CancellationToken) -> F)
     where
         F: Future<Output = Result<()>> + Send + 'static,
     {
         let (ready, is_ready) = watch::channel(false);
         self.ready.push((name.clone(), is_ready));
-        let work = run(ready, self.after_router.clone());
-        self.parts.spawn(async move { (name, work.await) });
+        let work = run(ready, self.stop_backends.clone());
+        self.components.spawn(async move { (name, work.await) });
     }
 }
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        // Also when it did not get ready: whoever still runs is to end.
+        // Stop any remaining components, even if the cluster never became ready.
         self.stop.cancel();
-        self.after_router.cancel();
+        self.stop_backends.cancel();
     }
 }
 
-type Ended = Result<(String, Result<()>), tokio::task::JoinError>;
+type ComponentExit = Result<(String, Result<()>), tokio::task::JoinError>;
 
-/// A part ended although nobody had told it to.
-fn early(ended: Ended) -> Result<()> {
-    let (name, done) = ended.context("a cluster component panicked")?;
-    match done {
+/// Returns the error for a component that exited before shutdown was requested.
+fn unexpected_exit(exit: ComponentExit) -> Result<()> {
+    let (name, result) = exit.context("a cluster component panicked")?;
+    match result {
         Ok(()) => Err(anyhow!("{name} stopped unexpectedly")),
         Err(error) => Err(error.context(format!("{name} failed"))),
     }
 }
 
-/// A part ended as it was told to; it may have failed at that.
-fn failure(ended: Ended) -> Result<()> {
-    let (name, done) = ended.context("a cluster component panicked")?;
-    done.with_context(|| format!("failed to stop {name}"))
+/// Returns the result of a component that exited after shutdown was requested.
+fn shutdown_result(exit: ComponentExit) -> Result<()> {
+    let (name, result) = exit.context("a cluster component panicked")?;
+    result.with_context(|| format!("failed to stop {name}"))
 }
 
-/// An audit log with its archive and its key in the data folder.
-pub fn audit(folder: &Path) -> Result<AuditOptions> {
+/// Returns audit log options that keep the archive and its key in the data directory.
+pub fn audit_options(dir: &Path) -> Result<AuditOptions> {
     Ok(AuditOptions {
-        place: file_url(&part_folder(folder, "audit")?)?,
-        key_file: secret_key::file(folder, "audit.key")?,
+        place: file_url(&create_subdir(dir, "audit")?)?,
+        key_file: secret_key::ensure_file(dir, "audit.key")?,
         ..AuditOptions::default()
     })
 }
@@ -217,11 +223,10 @@ fn file_url(directory: &Path) -> Result<String> {
     Ok(format!("file://{}", directory.as_os_str().as_encoded_bytes().iter().map(escaped).collect::<String>()))
 }
 
-fn part_folder(parent: &Path, name: &str) -> Result<std::path::PathBuf> {
-    let folder = parent.join(name);
-    std::fs::create_dir_all(&folder)
-        .with_context(|| format!("failed to create data directory {}", folder.display()))?;
-    Ok(folder)
+fn create_subdir(parent: &Path, name: &str) -> Result<std::path::PathBuf> {
+    let dir = parent.join(name);
+    std::fs::create_dir_all(&dir).with_context(|| format!("failed to create data directory {}", dir.display()))?;
+    Ok(dir)
 }
 
 // === impl Sockets ===

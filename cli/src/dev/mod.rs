@@ -1,7 +1,7 @@
-//! `dnc dev`: a whole cluster in one process, on loopback, durable in one folder.
+//! `dnc dev`: a complete cluster in one process, with its data persisted in one directory.
 //!
-//! It is what the separate processes are, wired together here: the same roles by the same options. It adds nothing of its
-//! own but this wiring, and nothing of it listens beyond loopback unless told to. Start at [`run`]; `cluster` is the wiring.
+//! It runs the same servers with the same options as separate processes would, and adds only the wiring. By default, it
+//! listens only on loopback. Start at [`run`]; `cluster` has the wiring.
 
 #[cfg(test)]
 mod allocations;
@@ -24,13 +24,13 @@ use tracing::warn;
 
 pub use self::cluster::Cluster;
 use crate::config::Setting;
-use crate::folder::Folder;
+use crate::data_dir::DataDirLock;
 use crate::roles::{exposure, integrations, serve};
 use crate::telemetry::{self, LogFormat};
 use crate::{listen, recorder};
 
-/// How long the cluster may take to be ready.
-pub const READY_LIMIT: Duration = Duration::from_secs(60);
+/// How long to wait for the cluster to become ready.
+pub const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Flags of `dnc dev`.
 #[derive(clap::Args)]
@@ -72,37 +72,37 @@ pub struct Flags {
     expected_cluster_id: Option<String>,
 }
 
-/// Runs the cluster until a signal ends it.
+/// Runs the cluster until a shutdown signal arrives.
 pub async fn run(flags: Flags) -> Result<ExitCode> {
     let has_data = owner::check(&flags.data_dir, Owner::Dev)?.is_some();
-    let _folder = Folder::hold(&flags.data_dir)?;
+    let _dir_lock = DataDirLock::acquire(&flags.data_dir)?;
     let grpc = listen::bind(Setting("grpc_listen"), &flags.grpc_listen)?;
     let http = listen::bind(Setting("http_listen"), &flags.http_listen)?;
     let ports = [(Setting("grpc_listen"), &grpc), (Setting("http_listen"), &http)];
-    let history = exposure::History::of(&flags.data_dir, has_data);
-    let goes_on = async { history.may_have_run_open() };
-    let exposed = exposure::check(&ports, &["TLS", "authentication"], flags.insecure, goes_on).await?;
+    let history = exposure::ExposureHistory::new(&flags.data_dir, has_data);
+    let is_grandfathered = async { history.may_have_run_open() };
+    let warning = exposure::check(&ports, &["TLS", "authentication"], flags.insecure, is_grandfathered).await?;
     let (addresses, router) = integrations::for_dev(&flags.integrations)?;
     let (integrations, warnings) = addresses.bind(&router, false, flags.insecure).await?;
-    history.note(exposed.is_some(), false)?;
+    history.record(warning.is_some(), false)?;
     let telemetry = telemetry::start(telemetry::Options {
         format: flags.log_format,
-        filter: telemetry::DEV,
+        filter: telemetry::DEV_FILTER,
         otlp_endpoint: flags.otlp_endpoint,
         service: "dnc-dev",
         instance: grpc.address.to_string(),
     })?;
     let metrics = recorder::install("dev", &flags.data_dir)?;
     let stop = shutdown::on_signals()?;
-    for exposed in exposed.into_iter().chain(warnings) {
-        warn!("{exposed}");
+    for warning in warning.into_iter().chain(warnings) {
+        warn!("{warning}");
     }
-    let go_elsewhere = ["DNC_ROUTER", "DNC_CONTEXT"].iter().any(|name| std::env::var_os(name).is_some())
+    let has_router_override = ["DNC_ROUTER", "DNC_CONTEXT"].iter().any(|name| std::env::var_os(name).is_some())
         || Contexts::read().map_or(true, |saved| saved.current.is_some());
     let mut banner = banner::addresses(&flags.data_dir, grpc.address, http.address);
     banner += &banner::integrations(integrations.listeners(false, false));
-    if !banner::goes_to_journal() {
-        banner = format!("{banner}\n\n{}", banner::example(grpc.address, http.address, go_elsewhere));
+    if !banner::stdout_is_journal() {
+        banner = format!("{banner}\n\n{}", banner::example(grpc.address, http.address, has_router_override));
     }
     output::line("starting three meta voters, three nodes and a router")?;
 
@@ -111,30 +111,30 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
             true => AuditOptions::default(),
             false => AuditOptions {
                 take_over: flags.audit_take_over.unwrap_or_default(),
-                ..cluster::audit(&flags.data_dir)?
+                ..cluster::audit_options(&flags.data_dir)?
             },
         };
-        let (place, key_file) = (flags.backup_place.unwrap_or_default(), flags.backup_key_file.unwrap_or_default());
+        let (location, key_file) = (flags.backup_place.unwrap_or_default(), flags.backup_key_file.unwrap_or_default());
         let router = dnc_router::Options {
             audit,
-            backup: BackupOptions { place, key_file, ..BackupOptions::default() },
+            backup: BackupOptions { place: location, key_file, ..BackupOptions::default() },
             expected_cluster_id: flags.expected_cluster_id.unwrap_or_default(),
             ..router
         };
         let listeners =
-            dnc_router::Listeners { grpc: grpc.listener, http: http.listener, integrations, tls: Tls::clear() };
-        let mut cluster = Cluster::start_on(&flags.data_dir, router, listeners, metrics, &stop)?;
-        match cluster.ready(READY_LIMIT).await {
+            dnc_router::Listeners { grpc: grpc.listener, http: http.listener, integrations, tls: Tls::plaintext() };
+        let mut cluster = Cluster::start_with_listeners(&flags.data_dir, router, listeners, metrics, &stop)?;
+        match cluster.wait_ready(READY_TIMEOUT).await {
             Ok(true) => output::line(banner)?,
             Ok(false) => {}
             Err(error) => {
                 stop.cancel();
-                // Why it did not get ready says more than how it stopped.
-                let _ = cluster.ended().await;
+                // The startup error is more informative than any shutdown error.
+                let _ = cluster.join().await;
                 return Err(error);
             }
         }
-        cluster.ended().await
+        cluster.join().await
     };
     Ok(serve(telemetry, &stop, work).await)
 }

@@ -1,15 +1,15 @@
-//! A cluster's data as hashes, read through the public API, and how two clusters differ.
+//! Hashes a cluster's data, read through the public API, so that two clusters can be compared.
 
 use std::collections::{BTreeMap, HashMap};
 
 use dnc_client::{Client, Error};
-use dnc_commands::pages::PAGE;
+use dnc_commands::pages::PAGE_SIZE;
 use dnc_proto::v1;
 use jiff::Timestamp;
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 
-/// For each kind of data, the hash of each item's content by the hash of its identity.
+/// For each kind of data, maps the hash of an item's identity to the hash of its content.
 #[derive(Default)]
 pub struct Inventory(BTreeMap<&'static str, HashMap<u64, u64>>);
 
@@ -26,11 +26,11 @@ pub struct Comparison {
 }
 
 fn hash(value: &impl Serialize) -> u64 {
-    let digest = Sha256::digest(serde_json::to_vec(value).expect("messages are JSON"));
+    let digest = Sha256::digest(serde_json::to_vec(value).expect("API messages serialize to JSON"));
     digest[..8].iter().fold(0, |hash, byte| hash << 8 | u64::from(*byte))
 }
 
-/// Each cluster ends an entry that has expired at a time of its own.
+/// Expired entries are not compared, because each cluster removes them at a different time.
 fn has_expired(expires_at: &str) -> bool {
     expires_at.parse::<Timestamp>().is_ok_and(|end| end <= dnc_clock::timestamp())
 }
@@ -38,45 +38,54 @@ fn has_expired(expires_at: &str) -> bool {
 impl Inventory {
     /// Reads everything that a restore brings back, except API keys and counters.
     pub async fn read(client: &Client) -> Result<Self, Error> {
-        let mut all = Self::default();
+        let mut inventory = Self::default();
         for tenant in client.list_tenants().await?.tenants {
-            all.read_tenant(&client.clone().for_tenant(&tenant.name)?, &tenant.name).await?;
+            inventory.read_tenant(&client.clone().for_tenant(&tenant.name)?, &tenant.name).await?;
         }
-        Ok(all)
+        Ok(inventory)
     }
 
     async fn read_tenant(&mut self, client: &Client, tenant: &str) -> Result<(), Error> {
         let settings = client.get_tenant_settings().await?;
         self.add("tenants", &tenant, &v1::TenantSettings { edition: 0, ..settings });
         self.add_policies(tenant, client.get_policies().await?);
-        for it in client.list_registries().await?.registries {
-            let content = (&it.settings, it.active_version, it.numbers, &it.coverage, &it.owner);
-            self.add("registries", &it.name, &content);
+        for item in client.list_registries().await?.registries {
+            let content = (&item.settings, item.active_version, item.numbers, &item.coverage, &item.owner);
+            self.add("registries", &item.name, &content);
         }
         for rule in client.list_rules("").await?.rules {
             self.add("rules", &rule.id, &rule);
         }
-        for it in client.webhooks().await?.webhooks {
-            self.add("webhooks", &(tenant, &it.name), &(&it.kind, &it.url, &it.filter, &it.scope));
+        for item in client.webhooks().await?.webhooks {
+            self.add("webhooks", &(tenant, &item.name), &(&item.kind, &item.url, &item.filter, &item.scope));
         }
-        // Active entries first: one that ends meanwhile is then found again.
-        for ended in [false, true] {
+        // Read active entries first, so that an entry that is removed during the scan appears in the second pass.
+        for inactive in [false, true] {
             let mut cursor = Some(String::new());
             while let Some(after) = cursor {
-                let request =
-                    v1::SearchSuppressionsRequest { removed: ended, limit: PAGE, cursor: after, ..Default::default() };
+                let request = v1::SearchSuppressionsRequest {
+                    removed: inactive,
+                    limit: PAGE_SIZE,
+                    cursor: after,
+                    ..Default::default()
+                };
                 let page = client.search_suppressions(request).await?;
-                for it in page.suppressions.iter().filter(|it| !has_expired(&it.expires_at)) {
-                    self.add("opt-outs", &(tenant, &it.phone_number, &it.registry, &it.suppression_id), it);
+                for item in page.suppressions.iter().filter(|item| !has_expired(&item.expires_at)) {
+                    self.add("opt-outs", &(tenant, &item.phone_number, &item.registry, &item.suppression_id), item);
                 }
                 cursor = Some(page.cursor).filter(|next| !next.is_empty());
             }
             let mut cursor = Some(String::new());
             while let Some(after) = cursor {
-                let request = v1::SearchExemptionsRequest { ended, limit: PAGE, cursor: after, ..Default::default() };
+                let request = v1::SearchExemptionsRequest {
+                    ended: inactive,
+                    limit: PAGE_SIZE,
+                    cursor: after,
+                    ..Default::default()
+                };
                 let page = client.search_exemptions(request).await?;
-                for it in page.exemptions.iter().filter(|it| !has_expired(&it.expires_at)) {
-                    self.add("exemptions", &(tenant, &it.phone_number, &it.exemption_id), it);
+                for item in page.exemptions.iter().filter(|item| !has_expired(&item.expires_at)) {
+                    self.add("exemptions", &(tenant, &item.phone_number, &item.exemption_id), item);
                 }
                 cursor = Some(page.cursor).filter(|next| !next.is_empty());
             }
@@ -98,22 +107,23 @@ impl Inventory {
 
     /// Compares a restored cluster with the running one, as it was before and after the restore.
     pub fn compare(&self, before: &Inventory, after: &Inventory) -> Vec<Comparison> {
-        let none = HashMap::new();
+        let empty = HashMap::new();
         let compare = |kind: &'static str| {
-            let [restored, before, after] = [self, before, after].map(|all| all.0.get(kind).unwrap_or(&none));
-            let mut found = Comparison { kind, ..Comparison::default() };
-            let later = after.keys().filter(|id| !before.contains_key(id));
+            let [restored, before, after] =
+                [self, before, after].map(|inventory| inventory.0.get(kind).unwrap_or(&empty));
+            let mut comparison = Comparison { kind, ..Comparison::default() };
+            let added = after.keys().filter(|id| !before.contains_key(id));
             let only_restored = restored.keys().filter(|id| !before.contains_key(id) && !after.contains_key(id));
-            for id in before.keys().chain(later).chain(only_restored) {
+            for id in before.keys().chain(added).chain(only_restored) {
                 *match (before.get(id), restored.get(id)) {
-                    (running, _) if running != after.get(id) => &mut found.changed_meanwhile,
-                    (running, restored) if running == restored => &mut found.same,
-                    (_, None) => &mut found.missing,
-                    (None, _) => &mut found.extra,
-                    _ => &mut found.different,
+                    (running, _) if running != after.get(id) => &mut comparison.changed_meanwhile,
+                    (running, restored) if running == restored => &mut comparison.same,
+                    (_, None) => &mut comparison.missing,
+                    (None, _) => &mut comparison.extra,
+                    _ => &mut comparison.different,
                 } += 1;
             }
-            found
+            comparison
         };
         ["tenants", "registries", "rules", "webhooks", "opt-outs", "exemptions", "policies"].map(compare).into()
     }
@@ -130,10 +140,10 @@ impl Comparison {
 mod tests {
     use super::*;
 
-    fn of(rules: &[(u8, &str)]) -> Inventory {
-        let mut all = Inventory::default();
-        rules.iter().for_each(|(id, content)| all.add("rules", id, content));
-        all
+    fn with_rules(rules: &[(u8, &str)]) -> Inventory {
+        let mut inventory = Inventory::default();
+        rules.iter().for_each(|(id, content)| inventory.add("rules", id, content));
+        inventory
     }
 
     #[test]
@@ -151,11 +161,11 @@ mod tests {
 
     #[test]
     fn only_items_that_did_not_change_during_the_drill_count_as_differences() {
-        let before = of(&[(1, "a"), (2, "a"), (3, "a"), (4, "a")]);
-        let after = of(&[(1, "a"), (2, "a"), (3, "a"), (4, "b"), (5, "a")]);
-        let found = of(&[(1, "a"), (3, "b"), (6, "a")]).compare(&before, &after);
+        let before = with_rules(&[(1, "a"), (2, "a"), (3, "a"), (4, "a")]);
+        let after = with_rules(&[(1, "a"), (2, "a"), (3, "a"), (4, "b"), (5, "a")]);
+        let comparisons = with_rules(&[(1, "a"), (3, "b"), (6, "a")]).compare(&before, &after);
         assert_eq!(
-            found[2],
+            comparisons[2],
             Comparison { kind: "rules", same: 1, missing: 1, different: 1, extra: 1, changed_meanwhile: 2 }
         );
         assert!(before.compare(&before, &after).iter().all(Comparison::matches));

@@ -12,9 +12,9 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use dnc_backup::BackupOptions;
 use dnc_client::Client;
-use dnc_commands::args::{Caller, Output};
-use dnc_commands::backup::Bar;
-use dnc_commands::{client, explain, output, plain, shutdown};
+use dnc_commands::args::{ClientArgs, Output};
+use dnc_commands::backup::BackupProgressBar;
+use dnc_commands::{connect, output, sanitize, shutdown, user_error};
 use dnc_proto::v1::{BackupResult, ListBackupsRequest, RestoreBackupRequest};
 use dnc_router::{AuthenticationMode, Options};
 use jiff::Timestamp;
@@ -23,13 +23,13 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use self::inventory::{Comparison, Inventory};
-use crate::dev::{Cluster, READY_LIMIT};
+use crate::dev::{Cluster, READY_TIMEOUT};
 use crate::listen::bind_loopback;
 use crate::roles;
 
-/// How long the change log may take to include what the running cluster had.
-const CATCH_UP: Duration = Duration::from_secs(60);
-const POLL: Duration = Duration::from_secs(1);
+/// How long to wait for the change log to catch up with the running cluster.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Arguments of `dnc backup drill`.
 #[derive(clap::Args)]
@@ -48,7 +48,7 @@ pub struct Drill {
     #[arg(long, value_name = "DIR")]
     temp_dir: Option<PathBuf>,
     #[command(flatten)]
-    caller: Caller,
+    caller: ClientArgs,
 }
 
 #[derive(Serialize)]
@@ -60,9 +60,10 @@ struct Report {
 }
 
 impl Drill {
-    pub(super) async fn run(self, bar: &Bar) -> Result<ExitCode> {
-        let running = client(&self.caller)?;
-        let status = running.cluster_status().await.map_err(explain).context("failed to reach the running cluster")?;
+    pub(super) async fn run(self, bar: &BackupProgressBar) -> Result<ExitCode> {
+        let running = connect(&self.caller)?;
+        let status =
+            running.cluster_status().await.map_err(user_error).context("failed to reach the running cluster")?;
         ensure!(!status.cluster_id.is_empty(), "the running cluster does not report its ID; finish its upgrade first");
         let parent = self.temp_dir.clone().unwrap_or_else(std::env::temp_dir);
         let directory = tempfile::Builder::new()
@@ -73,15 +74,15 @@ impl Drill {
         let (interrupted, stop) = (shutdown::on_signals()?, CancellationToken::new());
         let (mut cluster, temporary) = self.start(directory.path(), &stop)?;
         let drilling = async {
-            cluster.ready(READY_LIMIT).await.context("failed to start the temporary cluster")?;
+            cluster.wait_ready(READY_TIMEOUT).await.context("failed to start the temporary cluster")?;
             self.drill(&running, &temporary, status.cluster_id, bar).await
         };
         let report = interrupted.run_until_cancelled(drilling).await;
         bar.finish();
         stop.cancel();
-        let ended = cluster.ended().await;
+        let shutdown_result = cluster.join().await;
         let Some(report) = report.transpose()? else { bail!("the drill was interrupted") };
-        ended?;
+        shutdown_result?;
         match self.caller.output {
             Output::Json | Output::Jsonl => output::json(&report)?,
             Output::Text => print(&report)?,
@@ -113,12 +114,18 @@ impl Drill {
         Ok((Cluster::start(directory, options, grpc.listener, http.listener, Arc::new(String::new), stop)?, client))
     }
 
-    async fn drill(&self, running: &Client, temporary: &Client, cluster_id: String, bar: &Bar) -> Result<Report> {
-        let read = async |client: &Client, which: &str| {
+    async fn drill(
+        &self,
+        running: &Client,
+        temporary: &Client,
+        cluster_id: String,
+        bar: &BackupProgressBar,
+    ) -> Result<Report> {
+        let read = async |client: &Client, label: &str| {
             Inventory::read(client)
                 .await
-                .map_err(explain)
-                .with_context(|| format!("failed to read the {which} cluster"))
+                .map_err(user_error)
+                .with_context(|| format!("failed to read the {label} cluster"))
         };
         let before = read(running, "running").await?;
         let is_log_stuck = self.wait_for_log(temporary, &cluster_id).await?;
@@ -129,47 +136,49 @@ impl Drill {
             with_keys: true,
             ..Default::default()
         };
-        let began = Instant::now();
-        let restore = temporary.restore_backup(request, |now| bar.show(&now)).await;
+        let started = Instant::now();
+        let restore = temporary.restore_backup(request, |progress| bar.update(&progress)).await;
         let (restore, restore_seconds) =
-            (restore.map_err(explain).context("failed to restore the backup")?, began.elapsed().as_secs_f64());
+            (restore.map_err(user_error).context("failed to restore the backup")?, started.elapsed().as_secs_f64());
         let restored = read(temporary, "temporary").await?;
         let compared = restored.compare(&before, &read(running, "running").await?);
         let passed = !is_log_stuck && compared.iter().all(Comparison::matches);
         Ok(Report { passed, restore, restore_seconds, compared })
     }
 
-    /// Waits until the change log has advanced twice, so that a round has started since now. Clocks need not agree.
-    /// Returns whether it is stuck.
+    /// Waits until the change log has advanced twice, which proves that a logging round started after this call without
+    /// comparing clocks. Returns true if the log is stuck.
     async fn wait_for_log(&self, temporary: &Client, cluster_id: &str) -> Result<bool> {
-        let (deadline, mut seen) = (Instant::now() + CATCH_UP, Vec::<Timestamp>::new());
-        while seen.len() < 3 {
-            let listed = temporary.list_backups(ListBackupsRequest { place: self.place.clone() }).await;
-            let logs = listed.map_err(explain).context("failed to list the backups")?.change_logs;
+        let (deadline, mut watermarks) = (Instant::now() + CATCH_UP_TIMEOUT, Vec::<Timestamp>::new());
+        while watermarks.len() < 3 {
+            let response = temporary.list_backups(ListBackupsRequest { place: self.place.clone() }).await;
+            let logs = response.map_err(user_error).context("failed to list the backups")?.change_logs;
             let Some(log) = logs.iter().find(|log| log.cluster_id == cluster_id) else { return Ok(false) };
-            seen.extend(log.complete_through.parse::<Timestamp>().ok());
-            seen.dedup();
-            if seen.len() < 3 && Instant::now() > deadline {
-                output::warning(format_args!("the change log is stuck at {}", plain(&log.complete_through)));
+            watermarks.extend(log.complete_through.parse::<Timestamp>().ok());
+            watermarks.dedup();
+            if watermarks.len() < 3 && Instant::now() > deadline {
+                output::warning(format_args!("the change log is stuck at {}", sanitize(&log.complete_through)));
                 return Ok(true);
             }
-            sleep(POLL).await;
+            sleep(POLL_INTERVAL).await;
         }
         Ok(false)
     }
 }
 
 fn print(report: &Report) -> Result<()> {
-    let row = |it: &Comparison| {
-        let counts = [it.same, it.missing, it.different, it.extra, it.changed_meanwhile].map(output::thousands);
-        std::iter::once(it.kind.to_owned()).chain(counts).collect()
+    let row = |comparison: &Comparison| {
+        let counts =
+            [comparison.same, comparison.missing, comparison.different, comparison.extra, comparison.changed_meanwhile]
+                .map(output::thousands);
+        std::iter::once(comparison.kind.to_owned()).chain(counts).collect()
     };
     let rows: Vec<Vec<String>> = report.compared.iter().map(row).collect();
     output::table(&["DATA", "SAME", "MISSING", "DIFFERENT", "EXTRA", "CHANGED MEANWHILE"], &rows)?;
     let Report { restore, restore_seconds, .. } = report;
     dnc_commands::advice::notes(&restore.diagnostics, &restore.notes)
         .iter()
-        .try_for_each(|note| output::line(format_args!("note: {}", plain(note))))?;
+        .try_for_each(|note| output::line(format_args!("note: {}", sanitize(note))))?;
     output::line(format_args!(
         "restored {} and its change log (changes: {}) in {restore_seconds:.1} s, complete through {}",
         restore.backup.as_ref().map_or("", |backup| &backup.name),

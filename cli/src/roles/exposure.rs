@@ -1,5 +1,7 @@
-//! No process is open to a network by accident: where more than this machine reaches it, it starts with TLS, and a router also with
-//! authentication, or because it is told to do without.
+//! Prevents a process from being exposed to the network by accident.
+//!
+//! A process that listens beyond loopback needs TLS, and a router also needs authentication, unless `insecure` is set.
+//! A process or cluster is *open* if it is reachable without those protections.
 
 use std::fs::File;
 use std::io::ErrorKind;
@@ -7,88 +9,94 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
-use dnc_data_dir::PROTECTED;
+use dnc_data_dir::PROTECTED_MARKER;
 
 use crate::config::Setting;
-use crate::listen::Bound;
+use crate::listen::BoundSocket;
 
-/// What a data folder tells of how its process ran.
-pub struct History {
-    mark: PathBuf,
-    is_older: bool,
+/// Tracks, with a marker file in the data directory, whether the process may have been open before.
+pub struct ExposureHistory {
+    marker: PathBuf,
+    is_existing: bool,
 }
 
-/// Refuses to start a process that lacks some protection at ports that others reach, unless it is told to, by `insecure`, or `goes_on`: it
-/// belongs to a cluster that ran like this before there was this rule, which an upgrade must not end. If it may start all the same, gives
-/// what is to be logged of that.
+/// Fails if any of `ports` is not on loopback while some protections are `missing`.
+///
+/// There are two exceptions, for which it returns a warning to log: `insecure` is set, or the process
+/// `is_grandfathered`. The latter means that its cluster was already open before this check existed, and an upgrade
+/// must not take it down.
 pub async fn check(
-    ports: &[(Setting, &Bound)],
-    lacks: &[&str],
+    ports: &[(Setting, &BoundSocket)],
+    missing: &[&str],
     insecure: bool,
-    goes_on: impl Future<Output = bool>,
+    is_grandfathered: impl Future<Output = bool>,
 ) -> Result<Option<String>> {
     let ports: Vec<_> = ports.iter().map(|(setting, bound)| (*setting, bound.address)).collect();
-    judge(&ports, lacks, insecure, goes_on).await
+    check_addresses(&ports, missing, insecure, is_grandfathered).await
 }
 
-async fn judge(
+async fn check_addresses(
     ports: &[(Setting, SocketAddr)],
-    lacks: &[&str],
+    missing: &[&str],
     insecure: bool,
-    goes_on: impl Future<Output = bool>,
+    is_grandfathered: impl Future<Output = bool>,
 ) -> Result<Option<String>> {
-    let open = ports.iter().filter(|(_, address)| !address.ip().to_canonical().is_loopback());
-    let open: Vec<String> = open.map(|(Setting(key), address)| format!("{address} ({key})")).collect();
-    if open.is_empty() || lacks.is_empty() {
+    let exposed = ports.iter().filter(|(_, address)| !address.ip().to_canonical().is_loopback());
+    let exposed: Vec<String> = exposed.map(|(Setting(key), address)| format!("{address} ({key})")).collect();
+    if exposed.is_empty() || missing.is_empty() {
         return Ok(None);
     }
-    let (open, lacks) = (open.join(" and "), lacks.join(" and no "));
-    let fact = format!("anyone who can reach {open} can use this process: it has no {lacks}");
+    let (exposed, missing) = (exposed.join(" and "), missing.join(" and no "));
+    let problem = format!("anyone who can reach {exposed} can use this process: it has no {missing}");
     if insecure {
-        return Ok(Some(format!("{fact}, and `insecure` is set")));
+        return Ok(Some(format!("{problem}, and `insecure` is set")));
     }
-    if goes_on.await {
+    if is_grandfathered.await {
         return Ok(Some(format!(
-            "{fact}. It starts only because its cluster already ran this way. Secure the running cluster \
+            "{problem}. It starts only because its cluster already ran this way. Secure the running cluster \
              (docs/security.md), or set `insecure = true` if this is intended"
         )));
     }
     bail!(
-        "{fact}. Secure it (docs/security.md) or, if this is intended, set --insecure, \
+        "{problem}. Secure it (docs/security.md) or, if this is intended, set --insecure, \
          DNC_INSECURE=true, or `insecure = true` in the configuration file"
     )
 }
 
-// === impl History ===
+// === impl ExposureHistory ===
 
-impl History {
-    /// That of a folder which this process holds. `is_older`: it has data, or takes the place of one in an open cluster.
-    pub fn of(folder: &Path, is_older: bool) -> History {
-        History { mark: folder.join(PROTECTED), is_older }
+impl ExposureHistory {
+    /// Returns the history of a data directory that this process has locked. `is_existing` means that it already has
+    /// data, or that it replaces a directory in an open cluster.
+    pub fn new(dir: &Path, is_existing: bool) -> ExposureHistory {
+        ExposureHistory { marker: dir.join(PROTECTED_MARKER), is_existing }
     }
 
-    /// Whether nothing but `insecure` opens the process, whatever others of its cluster say.
+    /// Whether the directory is marked as protected. If so, only `insecure` can open the process, regardless of what
+    /// its peers report.
     pub fn is_protected(&self) -> bool {
-        self.mark.exists()
+        self.marker.exists()
     }
 
-    /// Whether the process may have been open to others, as all of release 0.1 could be.
+    /// Whether the process may have been open before, as any process of release 0.1 could be.
     pub fn may_have_run_open(&self) -> bool {
-        self.is_older && !self.is_protected()
+        self.is_existing && !self.is_protected()
     }
 
-    /// Marks a folder that begins closed, or is secured: a lost or changed setting must not open it later. An older one on loopback
-    /// gets no mark, since its routers may be open.
-    pub fn note(&self, is_open: bool, requires_tls: bool) -> Result<()> {
-        let needs_mark = requires_tls || !(self.is_older || is_open);
-        if !needs_mark || self.is_protected() {
+    /// Marks the directory as protected if it is new and not open, or if it requires TLS, so that a lost or changed
+    /// setting cannot open it later. An existing directory on loopback is not marked, because its cluster's routers may
+    /// be open.
+    pub fn record(&self, is_open: bool, requires_tls: bool) -> Result<()> {
+        let needs_marker = requires_tls || !(self.is_existing || is_open);
+        if !needs_marker || self.is_protected() {
             return Ok(());
         }
-        let folder = self.mark.parent().expect("it was joined to one");
-        match File::create(&self.mark).and_then(|mark| mark.sync_all()).and_then(|()| File::open(folder)?.sync_all()) {
-            // A server starts on a full disk.
+        let dir = self.marker.parent().expect("the marker is inside the data directory");
+        match File::create(&self.marker).and_then(|marker| marker.sync_all()).and_then(|()| File::open(dir)?.sync_all())
+        {
+            // A server must be able to start on a full disk.
             Err(error) if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) => Ok(()),
-            made => made.with_context(|| format!("failed to write {}", self.mark.display())),
+            result => result.with_context(|| format!("failed to write {}", self.marker.display())),
         }
     }
 }
@@ -97,35 +105,41 @@ impl History {
 mod tests {
     use super::*;
 
-    async fn judged(address: &str, lacks: &[&str], insecure: bool, goes_on: bool) -> Result<Option<String>> {
+    async fn check_address(
+        address: &str,
+        missing: &[&str],
+        insecure: bool,
+        is_grandfathered: bool,
+    ) -> Result<Option<String>> {
         let loopback = (Setting("http_listen"), "127.0.0.1:7480".parse().unwrap());
         let ports = [loopback, (Setting("grpc_listen"), address.parse().unwrap())];
-        judge(&ports, lacks, insecure, async { goes_on }).await
+        check_addresses(&ports, missing, insecure, async { is_grandfathered }).await
     }
 
     #[tokio::test]
-    async fn a_port_that_others_reach_needs_protection_or_a_word() {
-        let refused = judged("0.0.0.0:7400", &["TLS", "authentication"], false, false).await.unwrap_err().to_string();
+    async fn exposed_port_needs_protection_or_an_exception() {
+        let error =
+            check_address("0.0.0.0:7400", &["TLS", "authentication"], false, false).await.unwrap_err().to_string();
         for part in ["0.0.0.0:7400 (grpc_listen)", "no TLS and no authentication", "docs/security.md", "--insecure"] {
-            assert!(refused.contains(part), "{refused}");
+            assert!(error.contains(part), "{error}");
         }
-        assert!(!refused.contains("http_listen"), "{refused}");
-        for (insecure, goes_on) in [(true, false), (false, true)] {
-            assert!(judged("10.0.0.1:7400", &["TLS"], insecure, goes_on).await.unwrap().is_some());
+        assert!(!error.contains("http_listen"), "{error}");
+        for (insecure, is_grandfathered) in [(true, false), (false, true)] {
+            assert!(check_address("10.0.0.1:7400", &["TLS"], insecure, is_grandfathered).await.unwrap().is_some());
         }
     }
 
     #[tokio::test]
-    async fn nothing_is_asked_on_loopback_nor_where_nothing_lacks() {
+    async fn loopback_and_protected_ports_pass() {
         for loopback in ["127.0.0.1:1", "127.8.9.1:1", "[::1]:1", "[::ffff:127.0.0.1]:1"] {
-            assert_eq!(judged(loopback, &["TLS"], false, false).await.unwrap(), None);
+            assert_eq!(check_address(loopback, &["TLS"], false, false).await.unwrap(), None);
         }
-        assert_eq!(judged("[::]:7400", &[], false, false).await.unwrap(), None);
+        assert_eq!(check_address("[::]:7400", &[], false, false).await.unwrap(), None);
     }
 
     #[test]
-    fn a_folder_that_began_closed_or_was_secured_does_not_count_as_open_later() {
-        for (what, is_older, is_open, requires_tls, later) in [
+    fn protected_directory_is_not_grandfathered() {
+        for (case, is_existing, is_open, requires_tls, may_open_later) in [
             ("new on loopback", false, false, false, false),
             ("new and secured", false, false, true, false),
             ("new and open", false, true, false, true),
@@ -133,9 +147,9 @@ mod tests {
             ("upgraded and open", true, true, false, true),
             ("upgraded and secured", true, false, true, false),
         ] {
-            let folder = tempfile::tempdir().unwrap();
-            History::of(folder.path(), is_older).note(is_open, requires_tls).unwrap();
-            assert_eq!(History::of(folder.path(), true).may_have_run_open(), later, "{what}");
+            let dir = tempfile::tempdir().unwrap();
+            ExposureHistory::new(dir.path(), is_existing).record(is_open, requires_tls).unwrap();
+            assert_eq!(ExposureHistory::new(dir.path(), true).may_have_run_open(), may_open_later, "{case}");
         }
     }
 }

@@ -27,7 +27,7 @@ pub struct Flags {
     sip_tls_listen: Option<String>,
 }
 
-/// The same as settings. An empty address is off.
+/// The listen addresses as settings. An empty address disables its listener.
 #[derive(Default, Serialize, Deserialize)]
 pub struct Addresses {
     integrations_listen: String,
@@ -36,9 +36,9 @@ pub struct Addresses {
     sip_tls_listen: String,
 }
 
-/// The tables that `dnc dev` reads from environment variables.
+/// The settings sections that `dnc dev` reads from environment variables.
 #[derive(Default, Serialize, Deserialize)]
-struct Tables {
+struct DevSettings {
     integrations: IntegrationOptions,
     resp: RespOptions,
     sip: SipOptions,
@@ -47,8 +47,9 @@ struct Tables {
 /// The addresses and router settings for `dnc dev`, which serves the HTTP integrations on its REST port.
 pub fn for_dev(flags: &Flags) -> Result<(Addresses, dnc_router::Options)> {
     let integrations = IntegrationOptions { on_rest_port: true, ..IntegrationOptions::default() };
-    let defaults = Tables { integrations, ..Tables::default() };
-    let (addresses, Tables { integrations, resp, sip }) = config::load(None, flags, Addresses::default(), defaults)?;
+    let defaults = DevSettings { integrations, ..DevSettings::default() };
+    let (addresses, DevSettings { integrations, resp, sip }) =
+        config::load(None, flags, Addresses::default(), defaults)?;
     Ok((addresses, dnc_router::Options { integrations, resp, sip, ..dnc_router::Options::default() }))
 }
 
@@ -68,18 +69,19 @@ impl Addresses {
             [("integrations_listen", &http, options.integrations.tls), ("resp_listen", &resp, options.resp.tls)]
         {
             let Some(bound) = bound else { continue };
-            // `tls = false` is a decision for one listener, since many switches cannot use TLS.
-            let lacks = [
+            // `tls = false` deliberately exempts one listener, since many switches cannot use TLS.
+            let missing = [
                 (wants_tls && !has_certificate).then_some("TLS"),
                 (options.authentication == AuthenticationMode::Off).then_some("authentication"),
             ];
-            let lacks: Vec<&str> = lacks.into_iter().flatten().collect();
-            warnings.extend(exposure::check(&[(Setting(key), bound)], &lacks, insecure, async { false }).await?);
+            let missing: Vec<&str> = missing.into_iter().flatten().collect();
+            warnings.extend(exposure::check(&[(Setting(key), bound)], &missing, insecure, async { false }).await?);
         }
         // SIP is protected by its list of peers.
         let sip = Some(&self.sip_listen).filter(|address| !address.is_empty()).map(|address| {
-            SipSockets::bind(address)
-                .map_err(|why| anyhow!("cannot listen on `{address}`: {why}; change it with {}", Setting("sip_listen")))
+            SipSockets::bind(address).map_err(|error| {
+                anyhow!("cannot listen on `{address}`: {error}; change it with {}", Setting("sip_listen"))
+            })
         });
         let sockets = Sockets {
             http: http.map(|bound| bound.listener),
@@ -96,7 +98,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn an_exposed_listener_needs_keys_and_either_tls_or_a_decision_against_it() {
+    async fn exposed_listener_needs_auth_and_tls_unless_tls_is_disabled() {
         let addresses = Addresses { resp_listen: "0.0.0.0:0".into(), ..Addresses::default() };
         let error = async |authentication, tls, has_certificate| {
             let resp = RespOptions { tls, ..RespOptions::default() };

@@ -1,27 +1,27 @@
-//! `dnc meta`: a voter of the meta group.
+//! `dnc meta`: runs a voter of the Raft group that stores the cluster metadata.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::Result;
-use dnc_consensus::Disk;
+use dnc_consensus::DiskMonitor;
 use dnc_data_dir::Owner;
 use dnc_meta::Voter;
 use dnc_meta::owner;
 use serde::Serialize;
 use tracing::{info, warn};
 
-use super::exposure::History;
-use super::{Common, Process, Sockets, machine_name, require, takes_no_writes, tls};
+use super::exposure::ExposureHistory;
+use super::{CommonFlags, ProcessSettings, Sockets, disk_limitation, hostname, require, tls};
 use crate::config::{self, Setting};
-use crate::folder::Folder;
+use crate::data_dir::DataDirLock;
 
 /// Flags of `dnc meta`.
 #[derive(clap::Args, Serialize)]
 pub struct Flags {
     #[command(flatten)]
     #[serde(flatten)]
-    common: Common,
+    common: CommonFlags,
     /// This voter's ID in --voters (default: the voter whose host name, without its domain, is this machine's name).
     #[arg(long)]
     id: Option<u64>,
@@ -55,66 +55,71 @@ pub struct Flags {
 }
 
 /// The default settings.
-pub(super) fn defaults() -> (Process, dnc_meta::Options) {
+pub(super) fn defaults() -> (ProcessSettings, dnc_meta::Options) {
     (
-        Process::at(7410, 7411, 7481, tls::Settings::of_voter()),
+        ProcessSettings::with_ports(7410, 7411, 7481, tls::Settings::voter_defaults()),
         dnc_meta::Options::new(0, "data/meta".into(), Vec::new()),
     )
 }
 
-/// Runs a voter until a signal ends it.
+/// Runs a voter until a shutdown signal arrives.
 pub async fn run(flags: Flags) -> Result<ExitCode> {
     let (process, defaults) = defaults();
     let (process, mut options) = config::load(flags.common.config.as_deref(), &flags, process, defaults)?;
     require(!options.voters.is_empty(), Setting("voters"))?;
     if options.id == 0 {
-        options.id = voter_of_this_machine(&options.voters).unwrap_or(0);
+        options.id = local_voter_id(&options.voters).unwrap_or(0);
     }
     require(options.id != 0, Setting("id"))?;
     options.check()?;
 
     let voters: Vec<String> = options.voters.iter().map(|voter| voter.service.clone()).collect();
-    let me = options.voters.iter().find(|voter| voter.id == options.id);
-    let mut addresses: Vec<&str> = me.into_iter().flat_map(|me| [me.service.as_str(), &me.raft]).collect();
+    let local_voter = options.voters.iter().find(|voter| voter.id == options.id);
+    let mut addresses: Vec<&str> =
+        local_voter.into_iter().flat_map(|local_voter| [local_voter.service.as_str(), &local_voter.raft]).collect();
     addresses.extend([process.listen.as_str(), &process.raft_listen]);
-    let (identity, issuer) = process.tls.voter(options.id, &addresses)?;
+    let (identity, issuer) = process.tls.voter_identity(options.id, &addresses)?;
     let tls = identity.tls().cloned().unwrap_or_default();
-    let found = owner::admit(&options.data_dir, Owner::Voter(options.id), &voters, &tls).await?;
-    let _folder = Folder::hold(&options.data_dir)?;
-    // Open routers go by the word of any voter, also of a new one on loopback. Asked before binding, or it would wait for itself.
-    let is_older = found.is_some() || identity.takes_clear() && owner::is_open(&voters).await;
+    let ownership = owner::admit(&options.data_dir, Owner::Voter(options.id), &voters, &tls).await?;
+    let _dir_lock = DataDirLock::acquire(&options.data_dir)?;
+    // An unprotected router may ask any voter whether the cluster is open (runs without protection), even a new voter
+    // on loopback, so a new voter inherits that state. Query before binding, or this voter would wait for its own
+    // response.
+    let is_existing = ownership.is_some() || identity.accepts_plaintext() && owner::is_open(&voters).await;
     let sockets = process.bind()?;
-    let history = History::of(&options.data_dir, is_older);
-    let exposed = process.check_exposure(&sockets, &identity, &history, &voters).await?;
-    options.is_open = identity.takes_clear() && (process.insecure || history.may_have_run_open() || exposed.is_some());
+    let history = ExposureHistory::new(&options.data_dir, is_existing);
+    let warning = process.check_exposure(&sockets, &identity, &history, &voters).await?;
+    options.is_open =
+        identity.accepts_plaintext() && (process.insecure || history.may_have_run_open() || warning.is_some());
     let Sockets { service, raft, http } = sockets;
-    let started = process.start("meta", "dnc-meta", &options.data_dir, format!("meta-{}", options.id))?;
-    if let Some(exposed) = exposed {
-        warn!("{exposed}");
+    let runtime = process.start("meta", "dnc-meta", &options.data_dir, format!("meta-{}", options.id))?;
+    if let Some(warning) = warning {
+        warn!("{warning}");
     }
-    let tls = identity.settle().await;
+    let tls = identity.activate().await;
     info!(
         voter = options.id, service = %service.address, raft = %raft.address, http = %http.address,
         "starting meta voter"
     );
 
     let listeners = dnc_meta::Listeners { service: service.listener, raft: raft.listener, tls, issuer };
-    let disk = Disk::default();
-    let cannot = takes_no_writes(&disk);
-    let work = |ready, stop| async move { Ok(dnc_meta::run(options, listeners, disk, ready, stop).await?) };
-    Ok(started.serve(http, cannot, work).await)
+    let disk = DiskMonitor::default();
+    let limitation = disk_limitation(&disk);
+    let server = |ready, stop| async move { Ok(dnc_meta::run(options, listeners, disk, ready, stop).await?) };
+    Ok(runtime.serve(http, limitation, server).await)
 }
 
-/// The voter that this machine's name names: where machines are named in order, all voters can have the same settings.
-fn voter_of_this_machine(voters: &[Voter]) -> Option<u64> {
-    voter_named(&machine_name()?, voters)
+/// Infers the voter ID from this machine's host name, so that voters on sequentially named hosts can share one
+/// configuration.
+fn local_voter_id(voters: &[Voter]) -> Option<u64> {
+    voter_id_for_host(&hostname()?, voters)
 }
 
-/// The one voter whose service is at a host of this name, whatever its domain.
-fn voter_named(machine: &str, voters: &[Voter]) -> Option<u64> {
-    let named = |voter: &&Voter| voter.service.split(['.', ':']).next() == Some(machine);
-    let mut found = voters.iter().filter(named);
-    match (found.next(), found.next()) {
+/// Returns the voter whose service host is `host`, ignoring the domain. Returns `None` unless exactly one matches.
+fn voter_id_for_host(host: &str, voters: &[Voter]) -> Option<u64> {
+    let is_on_host = |voter: &&Voter| voter.service.split(['.', ':']).next() == Some(host);
+    let mut matching = voters.iter().filter(is_on_host);
+    match (matching.next(), matching.next()) {
         (Some(voter), None) => Some(voter.id),
         _ => None,
     }
@@ -125,14 +130,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_voter_is_known_by_its_machine_and_never_guessed() {
+    fn voter_id_needs_exactly_one_matching_host() {
         let voters: Vec<Voter> =
             ["1=dnc-meta-0.dnc-meta:7410/dnc-meta-0.dnc-meta:7411", "2=dnc-meta-1:7410/dnc-meta-1:7411"]
                 .map(|text| text.parse().unwrap())
                 .into();
-        assert_eq!(voter_named("dnc-meta-0", &voters), Some(1));
-        assert_eq!(voter_named("dnc-meta-1", &voters), Some(2));
-        assert_eq!(voter_named("dnc-meta", &voters), None);
-        assert_eq!(voter_named("dnc-meta-0", &[voters[0].clone(), voters[0].clone()]), None);
+        assert_eq!(voter_id_for_host("dnc-meta-0", &voters), Some(1));
+        assert_eq!(voter_id_for_host("dnc-meta-1", &voters), Some(2));
+        assert_eq!(voter_id_for_host("dnc-meta", &voters), None);
+        assert_eq!(voter_id_for_host("dnc-meta-0", &[voters[0].clone(), voters[0].clone()]), None);
     }
 }

@@ -1,7 +1,7 @@
-//! The servers that this binary can be, one small file each: read settings, hold what is needed, run, stop.
+//! Startup and shutdown of the server roles: meta voter, node and router. Each server's logic is in its own crate.
 //!
-//! What a server does is in its crate. All of them start alike: settings, data folder, sockets, log, metrics, signals, then
-//! the work; so what is missing, taken or unwritable is said before anything runs.
+//! All roles start in the same order: settings, data directory, sockets, logging, metrics, signal handlers, then the
+//! server. A missing setting, a port conflict or an unwritable directory is therefore reported before anything runs.
 
 pub mod exposure;
 pub mod integrations;
@@ -18,7 +18,7 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use dnc_commands::shutdown;
-use dnc_consensus::Disk;
+use dnc_consensus::DiskMonitor;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -26,13 +26,13 @@ use tracing::{error, info};
 
 use crate::admin;
 use crate::config::Setting;
-use crate::listen::{self, Bound};
+use crate::listen::{self, BoundSocket};
 use crate::recorder::{self, Metrics};
 use crate::telemetry::{self, LogFormat, Telemetry};
 
 /// Flags that every server takes.
 #[derive(clap::Args, Serialize)]
-pub struct Common {
+pub struct CommonFlags {
     /// Configuration file (TOML). Environment variables (DNC_...) override it, and flags override both.
     #[arg(long, value_name = "FILE", env = "DNC_CONFIG")]
     #[serde(skip)]
@@ -51,9 +51,9 @@ pub struct Common {
     insecure: bool,
 }
 
-/// Settings of the process around a voter or a node. A router has other sockets.
+/// Process-level settings of a meta voter or a node. A router has its own, because its sockets differ.
 #[derive(Serialize, Deserialize)]
-struct Process {
+struct ProcessSettings {
     listen: String,
     raft_listen: String,
     http_listen: String,
@@ -65,39 +65,43 @@ struct Process {
 
 /// The sockets of a voter or a node.
 struct Sockets {
-    service: Bound,
-    raft: Bound,
-    http: Bound,
+    service: BoundSocket,
+    raft: BoundSocket,
+    http: BoundSocket,
 }
 
-/// Everything around a voter's or a node's work: log, traces, metrics, signals.
-struct Started {
+/// The running support services of a meta voter or a node: logs, traces, metrics and signal handling.
+struct ServerRuntime {
     telemetry: Telemetry,
     metrics: Metrics,
     stop: CancellationToken,
 }
 
-/// The name of this machine, if it has one.
-fn machine_name() -> Option<String> {
+/// Returns this machine's host name, if it has one.
+fn hostname() -> Option<String> {
     let name = std::fs::read_to_string("/proc/sys/kernel/hostname").ok()?;
     Some(name.trim().to_owned()).filter(|name| !name.is_empty())
 }
 
-/// The error that a setting is missing, unless it is there.
-fn require(there: bool, setting: Setting) -> Result<()> {
-    if there { Ok(()) } else { Err(setting.missing()) }
+/// Fails with a "missing setting" error unless `is_set`.
+fn require(is_set: bool, setting: Setting) -> Result<()> {
+    if is_set { Ok(()) } else { Err(setting.missing()) }
 }
 
-/// What a voter or a node cannot do although it is ready, in words, while its disk is not well.
-fn takes_no_writes(disk: &Disk) -> impl Fn() -> Option<String> + Clone + Send + Sync + use<> {
+/// Returns the `/readyz` callback that reports that the server is read-only while its disk is unhealthy.
+fn disk_limitation(disk: &DiskMonitor) -> impl Fn() -> Option<String> + Clone + Send + Sync + use<> {
     let disk = disk.clone();
-    move || disk.ailment().map(|why| format!("it accepts no writes and cannot be a leader: {why}"))
+    move || disk.problem().map(|problem| format!("it accepts no writes and cannot be a leader: {problem}"))
 }
 
-/// Runs a server's work until it ends or a signal ends it. Work that fails is logged here, once.
-pub async fn serve(telemetry: Telemetry, stop: &CancellationToken, work: impl Future<Output = Result<()>>) -> ExitCode {
-    let done = shutdown::bounded(stop, work).await;
-    let code = match done {
+/// Runs a server until it exits or a signal stops it. Its error is logged here, and only here.
+pub async fn serve(
+    telemetry: Telemetry,
+    stop: &CancellationToken,
+    server: impl Future<Output = Result<()>>,
+) -> ExitCode {
+    let result = shutdown::with_grace_period(stop, server).await;
+    let code = match result {
         Ok(()) => {
             info!("stopped");
             ExitCode::SUCCESS
@@ -111,25 +115,25 @@ pub async fn serve(telemetry: Telemetry, stop: &CancellationToken, work: impl Fu
     code
 }
 
-/// Runs the work and what serves beside it; when one of them ends, the other is told to stop.
-async fn beside(
+/// Runs a server alongside its admin HTTP endpoints. When either exits, cancels `stop` to stop the other.
+async fn run_with_admin(
     stop: &CancellationToken,
-    work: impl Future<Output = Result<()>>,
+    server: impl Future<Output = Result<()>>,
     admin: impl Future<Output = Result<()>>,
 ) -> Result<()> {
-    let ends = |done: Result<()>| {
+    let on_exit = |result: Result<()>| {
         stop.cancel();
-        done
+        result
     };
-    let (work, admin) = tokio::join!(async { ends(work.await) }, async { ends(admin.await) });
-    work.and(admin)
+    let (server, admin) = tokio::join!(async { on_exit(server.await) }, async { on_exit(admin.await) });
+    server.and(admin)
 }
 
-// === impl Process ===
+// === impl ProcessSettings ===
 
-impl Process {
-    /// The defaults: on loopback, at these ports.
-    fn at(listen: u16, raft_listen: u16, http_listen: u16, tls: tls::Settings) -> Self {
+impl ProcessSettings {
+    /// Returns the default settings, with these ports on loopback.
+    fn with_ports(listen: u16, raft_listen: u16, http_listen: u16, tls: tls::Settings) -> Self {
         let loopback = |port| format!("127.0.0.1:{port}");
         Self {
             listen: loopback(listen),
@@ -142,24 +146,25 @@ impl Process {
         }
     }
 
-    /// Makes sure that nobody reaches the process by accident. What is to be logged of it.
+    /// Fails if the process would be exposed to the network without TLS by accident. Returns the warning to log if the
+    /// exposure is allowed.
     async fn check_exposure(
         &self,
         sockets: &Sockets,
         identity: &tls::Identity,
-        history: &exposure::History,
+        history: &exposure::ExposureHistory,
         voters: &[String],
     ) -> Result<Option<String>> {
         let ports = [(Setting("listen"), &sockets.service), (Setting("raft_listen"), &sockets.raft)];
-        let lacks: &[&str] = if identity.is_secured() { &[] } else { &["TLS"] };
-        let goes_on =
+        let missing: &[&str] = if identity.is_secured() { &[] } else { &["TLS"] };
+        let is_grandfathered =
             async { history.may_have_run_open() || !history.is_protected() && dnc_meta::owner::is_open(voters).await };
-        let exposed = exposure::check(&ports, lacks, self.insecure, goes_on).await?;
-        history.note(self.insecure || exposed.is_some(), !identity.takes_clear())?;
-        Ok(exposed)
+        let warning = exposure::check(&ports, missing, self.insecure, is_grandfathered).await?;
+        history.record(self.insecure || warning.is_some(), !identity.accepts_plaintext())?;
+        Ok(warning)
     }
 
-    /// Binds the sockets: before anything runs, so that a taken port is said first.
+    /// Binds the sockets. Call it before anything runs, so that a port conflict is reported first.
     fn bind(&self) -> Result<Sockets> {
         Ok(Sockets {
             service: listen::bind(Setting("listen"), &self.listen)?,
@@ -168,36 +173,43 @@ impl Process {
         })
     }
 
-    /// Starts what is around the work. Metrics know the role, traces the service and which one of it this is.
-    fn start(self, role: &'static str, service: &'static str, folder: &Path, instance: String) -> Result<Started> {
+    /// Starts logging, tracing, metrics and signal handling. `role` labels the metrics; `service` and `instance` label
+    /// the traces.
+    fn start(
+        self,
+        role: &'static str,
+        service: &'static str,
+        data_dir: &Path,
+        instance: String,
+    ) -> Result<ServerRuntime> {
         let telemetry = telemetry::start(telemetry::Options {
             format: self.log_format,
-            filter: telemetry::SERVER,
+            filter: telemetry::SERVER_FILTER,
             otlp_endpoint: self.otlp_endpoint,
             service,
             instance,
         })?;
-        Ok(Started { telemetry, metrics: recorder::install(role, folder)?, stop: shutdown::on_signals()? })
+        Ok(ServerRuntime { telemetry, metrics: recorder::install(role, data_dir)?, stop: shutdown::on_signals()? })
     }
 }
 
-// === impl Started ===
+// === impl ServerRuntime ===
 
-impl Started {
-    /// Runs a server's work, with metrics and health beside it, until it ends or a signal ends it. The work tells when it
-    /// is ready, and is told to stop; `cannot` says what it cannot do although it is.
+impl ServerRuntime {
+    /// Runs a server with its metrics and health endpoints until it exits or a signal stops it. `server` receives a
+    /// sender for its readiness and a shutdown token. `limitation` describes any degraded state for `/readyz`.
     async fn serve<F>(
         self,
-        http: Bound,
-        cannot: impl Fn() -> Option<String> + Clone + Send + Sync + 'static,
-        work: impl FnOnce(watch::Sender<bool>, CancellationToken) -> F,
+        http: BoundSocket,
+        limitation: impl Fn() -> Option<String> + Clone + Send + Sync + 'static,
+        server: impl FnOnce(watch::Sender<bool>, CancellationToken) -> F,
     ) -> ExitCode
     where
         F: Future<Output = Result<()>>,
     {
         let (ready, is_ready) = watch::channel(false);
-        let work = work(ready, self.stop.clone());
-        let admin = admin::serve(http.listener, self.metrics, is_ready, cannot, self.stop.clone());
-        serve(self.telemetry, &self.stop, beside(&self.stop, work, admin)).await
+        let server = server(ready, self.stop.clone());
+        let admin = admin::serve(http.listener, self.metrics, is_ready, limitation, self.stop.clone());
+        serve(self.telemetry, &self.stop, run_with_admin(&self.stop, server, admin)).await
     }
 }

@@ -1,10 +1,10 @@
-//! `dnc node`: a storage process.
+//! `dnc node`: runs a storage node.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::Result;
-use dnc_consensus::Disk;
+use dnc_consensus::DiskMonitor;
 use dnc_data_dir::Owner;
 use dnc_meta::owner;
 use dnc_tls::Role;
@@ -12,18 +12,18 @@ use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use super::exposure::History;
-use super::{Common, Process, Sockets, require, takes_no_writes, tls};
+use super::exposure::ExposureHistory;
+use super::{CommonFlags, ProcessSettings, Sockets, disk_limitation, require, tls};
 use crate::config::{self, Setting};
-use crate::folder::Folder;
-use crate::listen::Bound;
+use crate::data_dir::DataDirLock;
+use crate::listen::BoundSocket;
 
 /// Flags of `dnc node`.
 #[derive(clap::Args, Serialize)]
 pub struct Flags {
     #[command(flatten)]
     #[serde(flatten)]
-    common: Common,
+    common: CommonFlags,
     /// Data directory.
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
@@ -51,61 +51,63 @@ pub struct Flags {
 }
 
 /// The default settings.
-pub(super) fn defaults() -> (Process, dnc_node::Options) {
-    (Process::at(7420, 7421, 7482, tls::Settings::of_member()), dnc_node::Options::default())
+pub(super) fn defaults() -> (ProcessSettings, dnc_node::Options) {
+    (ProcessSettings::with_ports(7420, 7421, 7482, tls::Settings::member_defaults()), dnc_node::Options::default())
 }
 
-/// Runs a node until a signal ends it.
+/// Runs a node until a shutdown signal arrives.
 pub async fn run(flags: Flags) -> Result<ExitCode> {
     let (process, defaults) = defaults();
     let (process, mut options) = config::load(flags.common.config.as_deref(), &flags, process, defaults)?;
     require(!options.meta.is_empty(), Setting("meta"))?;
 
-    let reached = |given: &str, listen: &str| if given.is_empty() { listen.to_owned() } else { given.to_owned() };
-    let service = reached(&options.advertise, &process.listen);
-    let raft = reached(&options.advertise_raft, &process.raft_listen);
-    let kept = options.data_dir.join(dnc_node::CERTIFICATE);
-    let identity = process.tls.member(&[Role::Node], &[&service, &raft], &options.meta, Some(kept))?;
-    let found = match identity.tls() {
+    let advertised_or =
+        |advertised: &str, listen: &str| if advertised.is_empty() { listen.to_owned() } else { advertised.to_owned() };
+    let service = advertised_or(&options.advertise, &process.listen);
+    let raft = advertised_or(&options.advertise_raft, &process.raft_listen);
+    let cert_path = options.data_dir.join(dnc_node::CERTIFICATE);
+    let identity = process.tls.member_identity(&[Role::Node], &[&service, &raft], &options.meta, Some(cert_path))?;
+    let ownership = match identity.tls() {
         Some(tls) => owner::admit(&options.data_dir, Owner::Node(None), &options.meta, tls).await?,
-        // Voters do not speak with it yet.
+        // The node cannot query the voters until it has a certificate.
         None => owner::check(&options.data_dir, Owner::Node(None))?,
     };
-    let _folder = Folder::hold(&options.data_dir)?;
+    let _dir_lock = DataDirLock::acquire(&options.data_dir)?;
     let sockets = process.bind()?;
-    let history = History::of(&options.data_dir, found.is_some());
-    let exposed = process.check_exposure(&sockets, &identity, &history, &options.meta).await?;
+    let history = ExposureHistory::new(&options.data_dir, ownership.is_some());
+    let warning = process.check_exposure(&sockets, &identity, &history, &options.meta).await?;
     let Sockets { service, raft, http } = sockets;
-    advertise(&mut options.advertise, &service, Setting("advertise"))?;
-    advertise(&mut options.advertise_raft, &raft, Setting("advertise_raft"))?;
-    let started = process.start("node", "dnc-node", &options.data_dir, options.advertise.clone())?;
-    if let Some(exposed) = exposed {
-        warn!("{exposed}");
+    default_advertise(&mut options.advertise, &service, Setting("advertise"))?;
+    default_advertise(&mut options.advertise_raft, &raft, Setting("advertise_raft"))?;
+    let runtime = process.start("node", "dnc-node", &options.data_dir, options.advertise.clone())?;
+    if let Some(warning) = warning {
+        warn!("{warning}");
     }
     info!(
         service = %service.address, raft = %raft.address, http = %http.address, advertise = options.advertise,
         "starting node"
     );
 
-    let disk = Disk::default();
-    let cannot = takes_no_writes(&disk);
-    let work = |ready, stop: CancellationToken| async move {
-        let was_known = identity.tls().is_some();
-        let Some(tls) = stop.run_until_cancelled(identity.settle()).await else { return Ok(()) };
-        if !was_known {
+    let disk = DiskMonitor::default();
+    let limitation = disk_limitation(&disk);
+    let server = |ready, stop: CancellationToken| async move {
+        let was_admitted = identity.tls().is_some();
+        let Some(tls) = stop.run_until_cancelled(identity.activate()).await else { return Ok(()) };
+        if !was_admitted {
             owner::admit(&options.data_dir, Owner::Node(None), &options.meta, &tls).await?;
         }
         let listeners = dnc_node::Listeners { service: service.listener, raft: raft.listener, tls };
         Ok(dnc_node::run(options, listeners, disk, ready, stop).await?)
     };
-    Ok(started.serve(http, cannot, work).await)
+    Ok(runtime.serve(http, limitation, server).await)
 }
 
-/// Fills in where it is reached, unless that was given. An address that stands for all interfaces is nowhere to connect to.
-fn advertise(given: &mut String, bound: &Bound, setting: Setting) -> Result<()> {
-    if given.is_empty() {
+/// Defaults an empty advertised address to the bound one. Fails if that is a wildcard address, which peers cannot
+/// connect to.
+fn default_advertise(advertised: &mut String, bound: &BoundSocket, setting: Setting) -> Result<()> {
+    if advertised.is_empty() {
         require(!bound.address.ip().is_unspecified(), setting)?;
-        *given = bound.address.to_string();
+        *advertised = bound.address.to_string();
     }
     Ok(())
 }

@@ -29,13 +29,13 @@ struct Group {
 #[test]
 fn the_settings_reference_is_current_and_describes_every_setting() {
     let mut page = INTRODUCTION.to_owned();
-    section(&mut page, "router", &router::defaults(), include_str!("../../../deploy/router.toml"));
-    section(&mut page, "node", &node::defaults(), include_str!("../../../deploy/node.toml"));
-    section(&mut page, "meta", &meta::defaults(), include_str!("../../../deploy/meta.toml"));
+    write_section(&mut page, "router", &router::defaults(), include_str!("../../../deploy/router.toml"));
+    write_section(&mut page, "node", &node::defaults(), include_str!("../../../deploy/node.toml"));
+    write_section(&mut page, "meta", &meta::defaults(), include_str!("../../../deploy/meta.toml"));
     expect_test::expect_file![concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/settings.md")].assert_eq(&page);
 }
 
-fn section(page: &mut String, role: &str, defaults: &impl Serialize, example: &str) {
+fn write_section(page: &mut String, role: &str, defaults: &impl Serialize, example: &str) {
     let mut undescribed = BTreeMap::new();
     for part in serde_json::to_value(defaults).unwrap().as_array().unwrap() {
         flatten("", part, &mut undescribed);
@@ -44,7 +44,7 @@ fn section(page: &mut String, role: &str, defaults: &impl Serialize, example: &s
     let flags: Vec<&str> =
         dnc.find_subcommand(role).unwrap().get_arguments().filter_map(|arg| arg.get_long()).collect();
     writeln!(page, "\n## dnc {role}\n\n| key and default | description |\n| --- | --- |").unwrap();
-    for Group { comment, keys } in groups(example) {
+    for Group { comment, keys } in parse_groups(example) {
         let mut cell = |key: &String| {
             if key.starts_with('[') {
                 return format!("**`{key}`**");
@@ -73,7 +73,7 @@ fn flatten(prefix: &str, table: &Value, into: &mut BTreeMap<String, Value>) {
     }
 }
 
-fn groups(example: &str) -> Vec<Group> {
+fn parse_groups(example: &str) -> Vec<Group> {
     let is_name = |text: &&str| text.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_'));
     let (mut groups, mut group, mut table) = (Vec::new(), Group::default(), String::new());
     for line in example.lines().chain([""]) {

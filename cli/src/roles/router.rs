@@ -1,4 +1,5 @@
-//! `dnc router`: what callers talk to. It serves its metrics and health on its public HTTP port, and on one of their own if it is told to.
+//! `dnc router`: runs the server that clients connect to. It serves metrics and health checks on its public HTTP port,
+//! and also on `metrics_listen` if that is set.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -13,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tracing::{info, warn};
 
-use super::{Common, beside, exposure, integrations, require, serve, tls};
+use super::{CommonFlags, exposure, integrations, require, run_with_admin, serve, tls};
 use crate::config::{self, Setting};
 use crate::telemetry::{self, LogFormat};
 use crate::{admin, listen, recorder};
@@ -23,7 +24,7 @@ use crate::{admin, listen, recorder};
 pub struct Flags {
     #[command(flatten)]
     #[serde(flatten)]
-    common: Common,
+    common: CommonFlags,
     /// Listen address for gRPC.
     #[arg(long, value_name = "ADDRESS")]
     grpc_listen: Option<String>,
@@ -48,9 +49,9 @@ pub struct Flags {
     spool_dir: Option<PathBuf>,
 }
 
-/// Settings of the process around the router.
+/// Process-level settings of a router.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Process {
+pub(super) struct ProcessSettings {
     grpc_listen: String,
     http_listen: String,
     metrics_listen: String,
@@ -63,8 +64,8 @@ pub(super) struct Process {
 }
 
 /// The default settings.
-pub(super) fn defaults() -> (Process, dnc_router::Options) {
-    (Process::default(), dnc_router::Options::default())
+pub(super) fn defaults() -> (ProcessSettings, dnc_router::Options) {
+    (ProcessSettings::default(), dnc_router::Options::default())
 }
 
 /// The settings that a router would have with this file and the current environment.
@@ -73,7 +74,7 @@ pub fn options(file: Option<&Path>) -> Result<dnc_router::Options> {
     Ok(config::load(file, &BTreeMap::<String, String>::new(), process, defaults)?.1)
 }
 
-/// Runs a router until a signal ends it.
+/// Runs a router until a shutdown signal arrives.
 pub async fn run(flags: Flags) -> Result<ExitCode> {
     let (process, defaults) = defaults();
     let (process, options) = config::load(flags.common.config.as_deref(), &flags, process, defaults)?;
@@ -81,34 +82,35 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
     options.check()?;
 
     let addresses = [process.grpc_listen.as_str(), &process.http_listen];
-    // An operator's certificate makes a router that can recover shards.
-    // In a folder of its own it keeps its certificate, and starts while no voter answers.
-    let kept = (options.spool_dir != std::env::temp_dir()).then(|| options.spool_dir.join(dnc_node::CERTIFICATE));
-    let identity = process.tls.member(&[Role::Router, Role::Operator], &addresses, &options.meta, kept)?;
+    // A router with an operator's certificate can recover shards. A router with its own spool directory saves its
+    // certificate there, so that it can start while no voter is reachable.
+    let cert_path = (options.spool_dir != std::env::temp_dir()).then(|| options.spool_dir.join(dnc_node::CERTIFICATE));
+    let identity =
+        process.tls.member_identity(&[Role::Router, Role::Operator], &addresses, &options.meta, cert_path)?;
     let grpc = listen::bind(Setting("grpc_listen"), &process.grpc_listen)?;
     let http = listen::bind(Setting("http_listen"), &process.http_listen)?;
-    let probed = Some(&process.metrics_listen).filter(|address| !address.is_empty());
-    let probed = probed.map(|address| listen::bind(Setting("metrics_listen"), address)).transpose()?;
-    let lacks = [
+    let metrics_socket = Some(&process.metrics_listen).filter(|address| !address.is_empty());
+    let metrics_socket = metrics_socket.map(|address| listen::bind(Setting("metrics_listen"), address)).transpose()?;
+    let missing = [
         (!identity.is_secured()).then_some("TLS"),
         (options.authentication == AuthenticationMode::Off).then_some("authentication"),
     ];
-    let lacks: Vec<&str> = lacks.into_iter().flatten().collect();
+    let missing: Vec<&str> = missing.into_iter().flatten().collect();
     let ports = [(Setting("grpc_listen"), &grpc), (Setting("http_listen"), &http)];
-    let goes_on = async { identity.takes_clear() && owner::is_open(&options.meta).await };
-    let exposed = exposure::check(&ports, &lacks, process.insecure, goes_on).await?;
+    let is_grandfathered = async { identity.accepts_plaintext() && owner::is_open(&options.meta).await };
+    let warning = exposure::check(&ports, &missing, process.insecure, is_grandfathered).await?;
     let (integrations, warnings) = process.integrations.bind(&options, identity.is_secured(), process.insecure).await?;
     let telemetry = telemetry::start(telemetry::Options {
         format: process.log_format,
-        filter: telemetry::SERVER,
+        filter: telemetry::SERVER_FILTER,
         otlp_endpoint: process.otlp_endpoint,
         service: "dnc-router",
         instance: grpc.address.to_string(),
     })?;
     let metrics = recorder::install("router", &options.spool_dir)?;
     let stop = shutdown::on_signals()?;
-    for exposed in exposed.into_iter().chain(warnings) {
-        warn!("{exposed}");
+    for warning in warning.into_iter().chain(warnings) {
+        warn!("{warning}");
     }
     if options.authentication == AuthenticationMode::Observed {
         warn!("authentication is `observed`: any client without an API key has admin access and can create keys");
@@ -117,16 +119,16 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
 
     let (ready, is_ready) = watch::channel(false);
     let router = async {
-        let Some(tls) = stop.run_until_cancelled(identity.settle()).await else { return Ok(()) };
+        let Some(tls) = stop.run_until_cancelled(identity.activate()).await else { return Ok(()) };
         let listeners = dnc_router::Listeners { grpc: grpc.listener, http: http.listener, integrations, tls };
         Ok(dnc_router::run(options, listeners, metrics.clone(), ready, stop.clone()).await?)
     };
-    let Some(probed) = probed else { return Ok(serve(telemetry, &stop, router).await) };
-    let admin = admin::serve(probed.listener, metrics.clone(), is_ready, || None, stop.clone());
-    Ok(serve(telemetry, &stop, beside(&stop, router, admin)).await)
+    let Some(metrics_socket) = metrics_socket else { return Ok(serve(telemetry, &stop, router).await) };
+    let admin = admin::serve(metrics_socket.listener, metrics.clone(), is_ready, || None, stop.clone());
+    Ok(serve(telemetry, &stop, run_with_admin(&stop, router, admin)).await)
 }
 
-impl Default for Process {
+impl Default for ProcessSettings {
     fn default() -> Self {
         Self {
             grpc_listen: "127.0.0.1:7400".into(),
@@ -136,7 +138,7 @@ impl Default for Process {
             log_format: LogFormat::Json,
             otlp_endpoint: String::new(),
             insecure: false,
-            tls: tls::Settings::of_member(),
+            tls: tls::Settings::member_defaults(),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Backups, made and restored by the first router that takes the call: the work is its, and ends when the caller leaves.
+//! Backup, verification and restore. The first ready router does the work, and cancels it if the client disconnects.
 
 use dnc_proto::v1;
 use dnc_proto::v1::backup_event::Event;
@@ -6,43 +6,43 @@ use dnc_proto::v1::backup_service_client::BackupServiceClient;
 use tonic::transport::Channel;
 use tonic::{Response, Streaming};
 
-use super::{CONNECT, Client, Error, MAX_ANSWER_BYTES};
+use super::{CONNECT_TIMEOUT, Client, Error, MAX_RESPONSE_BYTES};
 
 // === impl Client ===
 
 impl Client {
-    /// Makes a backup, and tells how far it is.
+    /// Creates a backup, reporting to `progress`.
     pub async fn create_backup(
         &self,
         request: v1::CreateBackupRequest,
         progress: impl FnMut(v1::BackupProgress),
     ) -> Result<v1::BackupResult, Error> {
-        let channel = self.routers.first_alive(CONNECT).await?;
-        result(backups(channel).create_backup(self.named(request)).await?, progress).await
+        let channel = self.routers.first_ready(CONNECT_TIMEOUT).await?;
+        await_result(backup_client(channel).create_backup(self.new_request(request)).await?, progress).await
     }
 
-    /// Compares a backup with its checksums, and tells how far it is.
+    /// Verifies a backup's checksums, reporting to `progress`.
     pub async fn verify_backup(
         &self,
         request: v1::VerifyBackupRequest,
         progress: impl FnMut(v1::BackupProgress),
     ) -> Result<v1::BackupResult, Error> {
-        let channel = self.routers.first_alive(CONNECT).await?;
-        result(backups(channel).verify_backup(self.named(request)).await?, progress).await
+        let channel = self.routers.first_ready(CONNECT_TIMEOUT).await?;
+        await_result(backup_client(channel).verify_backup(self.new_request(request)).await?, progress).await
     }
 
-    /// Restores a backup into a new cluster, and tells how far it is.
+    /// Restores a backup into a new cluster, reporting to `progress`.
     pub async fn restore_backup(
         &self,
         request: v1::RestoreBackupRequest,
         progress: impl FnMut(v1::BackupProgress),
     ) -> Result<v1::BackupResult, Error> {
-        let channel = self.routers.first_alive(CONNECT).await?;
-        result(backups(channel).restore_backup(self.named(request)).await?, progress).await
+        let channel = self.routers.first_ready(CONNECT_TIMEOUT).await?;
+        await_result(backup_client(channel).restore_backup(self.new_request(request)).await?, progress).await
     }
 }
 
-async fn result(
+async fn await_result(
     response: Response<Streaming<v1::BackupEvent>>,
     mut progress: impl FnMut(v1::BackupProgress),
 ) -> Result<v1::BackupResult, Error> {
@@ -50,14 +50,14 @@ async fn result(
     let mut result = None;
     while let Some(event) = events.message().await? {
         match event.event {
-            Some(Event::Progress(now)) => progress(now),
-            Some(Event::Result(done)) => result = Some(done),
+            Some(Event::Progress(update)) => progress(update),
+            Some(Event::Result(outcome)) => result = Some(outcome),
             None => {}
         }
     }
     result.ok_or(Error::NoResult)
 }
 
-fn backups(channel: Channel) -> BackupServiceClient<Channel> {
-    BackupServiceClient::new(channel).max_decoding_message_size(MAX_ANSWER_BYTES)
+fn backup_client(channel: Channel) -> BackupServiceClient<Channel> {
+    BackupServiceClient::new(channel).max_decoding_message_size(MAX_RESPONSE_BYTES)
 }

@@ -1,4 +1,4 @@
-//! Events, from whichever router is there; and webhooks.
+//! Event subscriptions with router failover, and webhook deletion.
 
 use std::time::Duration;
 
@@ -8,15 +8,15 @@ use dnc_proto::v1::webhook_service_client::WebhookServiceClient;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status, Streaming};
 
-use super::{CONNECT, Client, Error, retry};
+use super::{CONNECT_TIMEOUT, Client, Error, retry};
 
-/// For so long other routers are tried after a stream has ended, with such pauses at most.
-const COME_BACK: Duration = Duration::from_secs(120);
-const PAUSE: Duration = Duration::from_millis(500);
-/// A router sends something every 15 seconds.
-const SILENT: Duration = Duration::from_secs(40);
+/// How long to keep trying to reconnect after a stream closes.
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(120);
+const MAX_RECONNECT_DELAY: Duration = Duration::from_millis(500);
+/// A healthy router sends a message at least every 15 seconds.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(40);
 
-/// Events that go on where they were when a router stops or dies. One can come twice.
+/// An event stream that resumes from its cursor when a router stops or crashes. An event may be delivered twice.
 pub struct Events {
     client: Client,
     request: v1::SubscribeRequest,
@@ -26,26 +26,26 @@ pub struct Events {
 // === impl Client ===
 
 impl Client {
-    /// Subscribes. The first event is `dnc.stream.subscribed`.
+    /// Subscribes to events. The first event is `dnc.stream.subscribed`.
     pub async fn subscribe(&self, request: v1::SubscribeRequest) -> Result<Events, Error> {
-        Ok(Events { stream: self.open(&request).await?, client: self.clone(), request })
+        Ok(Events { stream: self.open_event_stream(&request).await?, client: self.clone(), request })
     }
 
-    /// On the first router that has room.
-    async fn open(&self, request: &v1::SubscribeRequest) -> Result<Streaming<v1::Event>, Status> {
-        let mut turns = 1;
+    /// Opens the stream on the first router that has capacity.
+    async fn open_event_stream(&self, request: &v1::SubscribeRequest) -> Result<Streaming<v1::Event>, Status> {
+        let mut attempts = 1;
         loop {
-            match self.try_open(request).await {
-                Err(why) if !is_final(&why) && turns < self.routers.pass_over() => turns += 1,
-                opened => return opened,
+            match self.try_open_event_stream(request).await {
+                Err(error) if !is_permanent(&error) && attempts < self.routers.rotate() => attempts += 1,
+                result => return result,
             }
         }
     }
 
-    async fn try_open(&self, request: &v1::SubscribeRequest) -> Result<Streaming<v1::Event>, Status> {
-        let mut router = EventServiceClient::new(self.routers.first_alive(CONNECT).await?);
-        let opened = timeout(retry::STANDARD.attempt, router.subscribe(self.named(request.clone()))).await;
-        Ok(opened.map_err(|_| Status::unavailable("the router did not respond in time"))??.into_inner())
+    async fn try_open_event_stream(&self, request: &v1::SubscribeRequest) -> Result<Streaming<v1::Event>, Status> {
+        let mut router = EventServiceClient::new(self.routers.first_ready(CONNECT_TIMEOUT).await?);
+        let result = timeout(retry::STANDARD.attempt, router.subscribe(self.new_request(request.clone()))).await;
+        Ok(result.map_err(|_| Status::unavailable("the router did not respond in time"))??.into_inner())
     }
 
     /// Deletes a webhook. The call is not retried.
@@ -58,19 +58,19 @@ impl Client {
 // === impl Events ===
 
 impl Events {
-    /// The next event. An error if a router refuses, or none is there for two minutes.
+    /// Returns the next event. Fails if a router rejects the subscription, or if no router is available for 2 minutes.
     pub async fn next(&mut self) -> Result<v1::Event, Error> {
         loop {
-            if let Ok(Ok(Some(event))) = timeout(SILENT, self.stream.message()).await {
+            if let Ok(Ok(Some(event))) = timeout(IDLE_TIMEOUT, self.stream.message()).await {
                 self.request.cursor.clone_from(&event.cursor);
                 return Ok(event);
             }
-            let deadline = Instant::now() + COME_BACK;
+            let deadline = Instant::now() + RECONNECT_TIMEOUT;
             self.stream = loop {
-                sleep(PAUSE.mul_f64(rand::random())).await;
-                match self.client.open(&self.request).await {
+                sleep(MAX_RECONNECT_DELAY.mul_f64(rand::random())).await;
+                match self.client.open_event_stream(&self.request).await {
                     Ok(stream) => break stream,
-                    Err(why) if is_final(&why) || Instant::now() > deadline => return Err(why.into()),
+                    Err(error) if is_permanent(&error) || Instant::now() > deadline => return Err(error.into()),
                     Err(_) => {}
                 }
             };
@@ -78,8 +78,8 @@ impl Events {
     }
 }
 
-/// Whether any router would say the same.
-fn is_final(status: &Status) -> bool {
+/// Whether every router would return the same error.
+fn is_permanent(status: &Status) -> bool {
     use Code::*;
     matches!(status.code(), InvalidArgument | NotFound | PermissionDenied | FailedPrecondition | Unauthenticated)
 }

@@ -1,4 +1,4 @@
-//! The gate: as a call, and as a `tower` layer in front of a service that makes calls.
+//! The gate, which allows or denies a phone call: as an RPC, and as a `tower` layer for a service that places calls.
 
 use std::sync::Arc;
 
@@ -10,19 +10,19 @@ use tower::filter::{AsyncFilterLayer, AsyncPredicate};
 
 use super::{Client, Error, is_unavailable, retry};
 
-/// Asks the gate about each request of a service. See [`Client::gate_layer`].
+/// A `tower` predicate that checks each request with the gate. See [`Client::gate_layer`].
 pub struct Gate<F> {
     client: Client,
-    call_of: Arc<F>,
+    to_check: Arc<F>,
 }
 
-/// Why a request has not reached the service behind a gate.
+/// Why the gate layer blocked a request.
 #[derive(Debug, thiserror::Error)]
 pub enum Stopped {
-    /// The gate says no, by this check.
+    /// The gate denied the call, based on this check.
     #[error("call blocked: the number is {}", .0.verdict().as_str_name().trim_start_matches("VERDICT_"))]
     Refused(Box<v1::CheckResponse>),
-    /// No router has said yes.
+    /// The gate request failed, so the call was not allowed.
     #[error("call blocked: the number could not be checked")]
     Unchecked(#[source] Error),
 }
@@ -30,14 +30,14 @@ pub enum Stopped {
 // === impl Client ===
 
 impl Client {
-    /// Whether a call may pass. It is tried as a check is.
+    /// Returns whether the gate allows a call. Uses the retry policy of checks.
     pub async fn gate(&self, request: v1::CheckRequest) -> Result<v1::GateResponse, Error> {
         let send = async |channel, request| GateServiceClient::new(channel).gate(request).await;
-        let missing = |answer: &v1::GateResponse| answer.check.as_ref().is_none_or(is_unavailable).into();
-        Ok(self.call_for_best(retry::CHECK, request, send, missing).await?)
+        let unresolved = |response: &v1::GateResponse| response.check.as_ref().is_none_or(is_unavailable).into();
+        Ok(self.call_for_best(retry::CHECK, request, send, unresolved).await?)
     }
 
-    /// A layer that lets a request through only if the gate lets its call pass. Otherwise the error is [`Stopped`].
+    /// Returns a layer that forwards a request only if the gate allows its call, and otherwise fails with [`Stopped`].
     ///
     /// ```
     /// # use dnc_proto::v1::CheckRequest;
@@ -46,8 +46,8 @@ impl Client {
     /// tower::ServiceBuilder::new().layer(gate).service_fn(async |number: String| Ok::<_, std::io::Error>(number))
     /// # }
     /// ```
-    pub fn gate_layer<R, F: Fn(&R) -> v1::CheckRequest>(&self, call_of: F) -> AsyncFilterLayer<Gate<F>> {
-        AsyncFilterLayer::new(Gate { client: self.clone(), call_of: Arc::new(call_of) })
+    pub fn gate_layer<R, F: Fn(&R) -> v1::CheckRequest>(&self, to_check: F) -> AsyncFilterLayer<Gate<F>> {
+        AsyncFilterLayer::new(Gate { client: self.clone(), to_check: Arc::new(to_check) })
     }
 }
 
@@ -55,7 +55,7 @@ impl Client {
 
 impl<F> Clone for Gate<F> {
     fn clone(&self) -> Self {
-        Gate { client: self.client.clone(), call_of: Arc::clone(&self.call_of) }
+        Gate { client: self.client.clone(), to_check: Arc::clone(&self.to_check) }
     }
 }
 
@@ -64,9 +64,9 @@ impl<R: Send + 'static, F: Fn(&R) -> v1::CheckRequest> AsyncPredicate<R> for Gat
     type Request = R;
 
     fn check(&mut self, request: R) -> Self::Future {
-        let (client, call) = (self.client.clone(), (self.call_of)(&request));
+        let (client, check_request) = (self.client.clone(), (self.to_check)(&request));
         Box::pin(async move {
-            match client.gate(call).await.map_err(Stopped::Unchecked)? {
+            match client.gate(check_request).await.map_err(Stopped::Unchecked)? {
                 v1::GateResponse { passes: true, .. } => Ok(request),
                 v1::GateResponse { check, .. } => Err(Stopped::Refused(Box::new(check.unwrap_or_default())).into()),
             }

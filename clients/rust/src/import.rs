@@ -11,19 +11,17 @@ use tokio::io::AsyncReadExt;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::{CONNECT, Client, Error, registries};
+use super::{CONNECT_TIMEOUT, Client, Error, registry_client};
 
-/// Bytes sent at a time.
 const CHUNK_BYTES: usize = 256 << 10;
-/// Pieces read ahead.
-const AHEAD: usize = 8;
+const READ_AHEAD_CHUNKS: usize = 8;
 
 // === impl Client ===
 
 impl Client {
-    /// Loads list files into a registry as a new version, and tells how far it is. Nothing changes unless all of it succeeds.
+    /// Imports list files into a registry as a new version, reporting to `progress`. The import is all-or-nothing.
     ///
-    /// Files are sent under their names without folders. If `header.total_bytes` is 0 it is set here.
+    /// Files are sent under their base names. If `header.total_bytes` is 0, it is set to their total size.
     pub async fn import(
         &self,
         mut header: v1::ImportHeader,
@@ -33,30 +31,30 @@ impl Client {
         let mut total = 0;
         for path in files {
             let metadata = tokio::fs::metadata(path).await;
-            total += metadata.map_err(|why| unreadable(path, why))?.len();
+            total += metadata.map_err(|error| file_error(path, error))?.len();
         }
         if header.total_bytes == 0 {
             header.total_bytes = total;
         }
-        let channel = self.routers.first_alive(CONNECT).await?;
-        let (sender, parts) = mpsc::channel(AHEAD);
+        let channel = self.routers.first_ready(CONNECT_TIMEOUT).await?;
+        let (sender, parts) = mpsc::channel(READ_AHEAD_CHUNKS);
         let sending = async {
-            let sent = send(&sender, header, files).await;
+            let sent = send_files(&sender, header, files).await;
             if sent.is_err() {
-                // What was sent is not all there is, and must not look as if it were: a part without content is refused.
+                // Send an empty part, which the router rejects, so that the truncated upload does not look complete.
                 let _ = sender.send(v1::ImportRequest { part: None }).await;
             }
             drop(sender);
             sent
         };
         let receiving = async {
-            let response = registries(channel).import(self.named(ReceiverStream::new(parts))).await?;
+            let response = registry_client(channel).import(self.new_request(ReceiverStream::new(parts))).await?;
             let mut events = response.into_inner();
             let mut result = None;
             while let Some(event) = events.message().await? {
                 match event.event {
-                    Some(v1::import_event::Event::Progress(now)) => progress(now),
-                    Some(v1::import_event::Event::Result(done)) => result = Some(done),
+                    Some(v1::import_event::Event::Progress(update)) => progress(update),
+                    Some(v1::import_event::Event::Result(outcome)) => result = Some(outcome),
                     None => {}
                 }
             }
@@ -64,43 +62,43 @@ impl Client {
         };
         tokio::pin!(sending, receiving);
         tokio::select! {
-            // The router can refuse before all is sent; then sending ends by itself.
-            done = &mut receiving => done,
+            // The router may reject the import before the upload finishes, which also stops the upload.
+            outcome = &mut receiving => outcome,
             sent = &mut sending => match sent {
                 Ok(()) => receiving.await,
-                Err(why) => Err(why),
+                Err(error) => Err(error),
             },
         }
     }
 }
 
-/// Sends the header and the files. That the router has stopped listening is no error here: its answer says why.
-async fn send(
+/// Sends the header and the files. A closed stream is not an error here, because the router's response has the reason.
+async fn send_files(
     sender: &mpsc::Sender<v1::ImportRequest>,
     header: v1::ImportHeader,
     files: &[PathBuf],
 ) -> Result<(), Error> {
-    let put = async |part| {
+    let send_part = async |part| {
         let request = v1::ImportRequest { part: Some(part) };
         sender.send(request).await.is_ok()
     };
-    if !put(Part::Header(header)).await {
+    if !send_part(Part::Header(header)).await {
         return Ok(());
     }
     for path in files {
         let name = path.file_name().map_or_else(String::new, |name| name.to_string_lossy().into_owned());
-        if !put(Part::File(v1::ImportFile { name })).await {
+        if !send_part(Part::File(v1::ImportFile { name })).await {
             return Ok(());
         }
-        let mut file = File::open(path).await.map_err(|why| unreadable(path, why))?;
+        let mut file = File::open(path).await.map_err(|error| file_error(path, error))?;
         loop {
             let mut buffer = Vec::with_capacity(CHUNK_BYTES);
-            let mut piece = (&mut file).take(CHUNK_BYTES as u64);
-            let read = piece.read_to_end(&mut buffer).await;
-            if read.map_err(|why| unreadable(path, why))? == 0 {
+            let mut chunk_reader = (&mut file).take(CHUNK_BYTES as u64);
+            let read = chunk_reader.read_to_end(&mut buffer).await;
+            if read.map_err(|error| file_error(path, error))? == 0 {
                 break;
             }
-            if !put(Part::Chunk(Bytes::from(buffer))).await {
+            if !send_part(Part::Chunk(Bytes::from(buffer))).await {
                 return Ok(());
             }
         }
@@ -108,6 +106,6 @@ async fn send(
     Ok(())
 }
 
-fn unreadable(path: &Path, source: io::Error) -> Error {
+fn file_error(path: &Path, source: io::Error) -> Error {
     Error::File { file: path.display().to_string(), source }
 }

@@ -1,45 +1,46 @@
-//! The caller's side: one client of one or several routers.
+//! The Rust client for dnc, with failover between routers.
 //!
-//! **Retry policy.** A check is tried on the router that answered last; each attempt has 300 ms, and 0.1 ms more for each
-//! number of a bulk, up to 1 s. On
-//! a connection error, a time-out, UNAVAILABLE, RESOURCE_EXHAUSTED, or an answer of UNKNOWN
-//! `unavailable`, the next router is tried, around and around, until one second has passed in all,
-//! or twice the time of an attempt if that is longer (2 s for 10,000 numbers).
-//! If there was an answer by then, even UNKNOWN, it is the answer; else the last error is returned.
-//! An answer that is UNKNOWN for another cause, LISTED or CLEAR is final.
+//! Start at [`Client`]. Most unary methods are generated (`operations`). The other modules contain the retry loop
+//! (`attempts`), streams, uploads, and bulk writes.
 //!
-//! Routers that are asked too much say when to come back. Once all have had their turn, the next one begins no sooner than that,
-//! and up to half as long again later, so that not all who were refused at a time come back at a time. If there is not time for it,
-//! each router is asked once more before the time is over, and then it is.
+//! For TLS, use `https://host:port` addresses and pass a CA file to [`Client::trusting`]. A client acts for one tenant:
+//! the default tenant, unless [`Client::for_tenant`] selects another.
 //!
-//! Routers that serve TLS are `https://host:port`, and are held against the CAs of a file: [`Client::trusting`].
-//!
-//! A client speaks for one tenant, the default one unless [`Client::for_tenant`] says another.
-//!
-//! Opt-outs carry one request id over all attempts, so that a repeated one is recognised; each
-//! attempt has 6 s, and all together 10 s. Once an attempt may have been done and its answer did not
-//! come, the outcome is unknown unless a later one is answered, and the error says so with the
-//! request id. A later refusal does not change that: it speaks for its own attempt. An attempt whose
-//! connection did not open was not done. Of a bulk each item is told as all attempts together know it.
-//! A removal first looks which entries there are and names them,
-//! so that no attempt takes away one that came in between. Registries are listed with 6 s and 10 s too.
-//! Where there are several routers, one that says nothing for a second and a half, not even that it lives, is given up for the next,
-//! however much time the attempt still has.
-//! A stream and an import go to the first router that takes them and are not repeated. Changes of
-//! registries, tenants and rules have 14 s and 30 s: they are answered once all shards have been told.
+//! # Retries
 //!
 //! Every RPC declares its retry class in its .proto file; `dnc/v1/options.proto` lists the time limits of each class.
 //!
-//! Start at [`Client`]. Most unary methods are generated (`operations`). The other modules contain the retry loop (`attempts`),
-//! streams, uploads, and bulk writes.
+//! **Checks** start at the router that responded last. Each attempt has 300 ms, plus 0.1 ms per number of a bulk
+//! request, up to 1 s. On a connection error, a timeout, UNAVAILABLE, RESOURCE_EXHAUSTED, or an UNKNOWN verdict with
+//! the cause `unavailable`, the client tries the routers round-robin for a total of 1 s, or twice the attempt timeout
+//! if that is longer (2 s for 10,000 numbers). It then returns the best response, even UNKNOWN, or the last error if
+//! there was no response. LISTED, CLEAR, and UNKNOWN with any other cause are final.
+//!
+//! **Overloaded routers** return a retry delay. After trying every router, the client waits for that delay plus up to
+//! 50% jitter, so that throttled clients do not all retry together. If the delay would pass the deadline, the client
+//! tries each router once more before the deadline and then stops.
+//!
+//! **Opt-outs** have 6 s per attempt and 10 s in total. All attempts carry the same request ID, so the cluster
+//! recognizes retries. If an attempt may have been applied but its response was lost, the outcome is unknown unless a
+//! later attempt succeeds, and [`Error::Unknown`] carries the request ID. A later rejection does not change that,
+//! because it applies only to its own attempt. An attempt that could not connect was not applied. For a bulk write,
+//! each item's result combines all attempts. A removal first looks up the current entries and sends their IDs, so that
+//! a retry cannot remove an entry that was added in between.
+//!
+//! **Other calls.** Listing registries also has 6 s and 10 s. Changes to registries, tenants and rules have 14 s and 30
+//! s, because the router responds only after notifying all shards. Streams and imports go to the first ready router and
+//! are not retried.
+//!
+//! With several routers, the client fails over from one that has not responded for 1.5 s, even to health checks,
+//! regardless of the attempt's remaining time.
 
 mod attempts;
 mod backup;
+mod bulk_outcome;
 mod events;
 mod exempt;
 mod gate;
 mod import;
-mod known;
 mod operations;
 mod retry;
 mod suppress;
@@ -58,72 +59,71 @@ use tonic::{Request, Response, Status, Streaming};
 use uuid::Uuid;
 
 pub use self::attempts::pushback;
-use self::attempts::{Attempts, Failed, Policy, Tried};
+use self::attempts::{AttemptResponse, CallError, Policy, RouterPool};
 pub use self::events::Events;
 pub use self::gate::{Gate, Stopped};
 
-/// Largest answer that is taken, bytes: a bulk of the most numbers with much evidence.
-const MAX_ANSWER_BYTES: usize = 256 << 20;
-/// Time to open a connection.
-const CONNECT: Duration = Duration::from_millis(300);
-/// How often a connection is asked whether it lives while calls are open, and how long it may take to answer.
+/// The response size limit. It fits the largest bulk check with extensive evidence.
+const MAX_RESPONSE_BYTES: usize = 256 << 20;
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
+/// The interval and the timeout of HTTP/2 keepalive pings while calls are in flight.
 const KEEPALIVE: Duration = Duration::from_secs(10);
 
-/// Speaks to one or several routers. Clones share connections, which open at first use.
+/// A client for one or more routers. Clones share connections, which are opened on first use.
 #[derive(Clone)]
 pub struct Client {
-    routers: Attempts,
-    /// For whom it speaks; the default tenant if none is named.
+    routers: RouterPool,
+    /// `None` if requests name no tenant.
     tenant: Option<MetadataValue<Ascii>>,
-    /// What says who calls, where routers want to know.
+    /// The `authorization` header, for routers that require authentication.
     authorization: Option<MetadataValue<Ascii>>,
-    /// How long bulks of opt-outs are tried.
-    bulks: Policy,
+    /// The retry policy for bulk writes of opt-outs and exemptions.
+    bulk_write_policy: Policy,
     on_default_tenant: fn(),
 }
 
-/// Why there is no answer.
+/// An error from configuring or calling a [`Client`].
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// No router is named.
+    /// The list of routers is empty.
     #[error("no router address is configured")]
     NoRouter,
-    /// Not the address of a router.
+    /// A router address is malformed.
     #[error("invalid router address {0}: expected a URL such as http://127.0.0.1:7400")]
     BadAddress(String),
-    /// Nothing says which CA a router's certificate must be signed by.
+    /// An `https://` address was given without a CA file.
     #[error("{0} requires a CA file to verify the router's certificate")]
     NoCa(String),
-    /// Not the name of a tenant.
+    /// The tenant name contains invalid characters.
     #[error("a tenant name may contain only lowercase letters, digits, '-', '_' and '.'")]
     BadTenant,
-    /// Not an API key.
+    /// The API key contains invalid characters.
     #[error("an API key may contain only letters, digits and '_'")]
     BadKey,
-    /// A router refused the request, or none answered it in time.
+    /// A router rejected the request, or no router responded in time.
     #[error("{}", describe(.0))]
     Status(Box<Status>),
-    /// It is not known whether a write was done.
+    /// A write may or may not have been applied.
     #[error(
         "not confirmed: the request may have been applied; it is safe to retry with request_id {request_id}: {}",
         last_attempt(.status)
     )]
     Unknown {
-        /// Names the request.
+        /// The ID with which the write can be retried safely.
         request_id: String,
-        /// What the last attempt ended with.
+        /// The error of the last attempt.
         status: Box<Status>,
     },
     /// A file cannot be read.
     #[error("cannot read {file}")]
     File {
-        /// The file.
+        /// The file's path.
         file: String,
-        /// Why.
+        /// The underlying I/O error.
         #[source]
         source: std::io::Error,
     },
-    /// What was begun ended without a result.
+    /// The operation's response stream closed without a result.
     #[error("the operation ended without a result")]
     NoResult,
 }
@@ -136,7 +136,7 @@ impl Error {
         dnc_proto::status::diagnostic_of(self.status()?)
     }
 
-    /// The status that a router ended the request with, if one did.
+    /// The gRPC status of the failed request, or `None` for a local error.
     pub fn status(&self) -> Option<&Status> {
         match self {
             Error::Status(status) | Error::Unknown { status, .. } => Some(status),
@@ -156,9 +156,9 @@ impl From<Status> for Error {
     }
 }
 
-impl From<Failed> for Error {
-    fn from(failed: Failed) -> Self {
-        failed.status.into()
+impl From<CallError> for Error {
+    fn from(error: CallError) -> Self {
+        error.status.into()
     }
 }
 
@@ -179,12 +179,13 @@ fn last_attempt(status: &Status) -> String {
 // === impl Client ===
 
 impl Client {
-    /// A client of these routers, each `http://host:port`. The first is tried first.
+    /// Creates a client for routers at `http://host:port` addresses, which are tried in the given order.
     pub fn new<A: AsRef<str>>(routers: impl IntoIterator<Item = A>) -> Result<Self, Error> {
         Self::trusting(routers, None)
     }
 
-    /// The same for routers that may be `https://host:port`: their certificates must be signed by a CA of this file, and name the host.
+    /// Like [`Client::new`], but also accepts `https://host:port`. A router's certificate must be signed by a CA in
+    /// `ca` and match the host.
     pub fn trusting<A: AsRef<str>>(routers: impl IntoIterator<Item = A>, ca: Option<&CaFile>) -> Result<Self, Error> {
         let channels: Result<Vec<_>, _> = routers.into_iter().map(|address| connect(address.as_ref(), ca)).collect();
         let channels = channels?;
@@ -192,76 +193,77 @@ impl Client {
             return Err(Error::NoRouter);
         }
         Ok(Self {
-            routers: Attempts::new(Arc::from(channels)),
+            routers: RouterPool::new(Arc::from(channels)),
             tenant: None,
             authorization: None,
-            bulks: retry::STANDARD,
+            bulk_write_policy: retry::STANDARD,
             on_default_tenant: || {},
         })
     }
 
-    /// The same client, calling for this tenant instead of the default one.
+    /// Sends requests for this tenant instead of the default one.
     pub fn for_tenant(self, name: &str) -> Result<Self, Error> {
         let tenant = Some(name.parse().map_err(|_| Error::BadTenant)?);
         Ok(Self { tenant, ..self })
     }
 
-    /// The same client, calling with this API key. It calls for the key's tenant unless [`Client::for_tenant`] says another, which
-    /// only a key of the whole cluster may.
+    /// Authenticates with this API key. Requests are for the key's tenant unless [`Client::for_tenant`] selects
+    /// another, which requires a cluster-wide key.
     pub fn with_key(self, key: &str) -> Result<Self, Error> {
         let mut value: MetadataValue<Ascii> = format!("Bearer {key}").parse().map_err(|_| Error::BadKey)?;
         value.set_sensitive(true);
         Ok(Self { authorization: Some(value), ..self })
     }
 
-    /// The same client, trying bulks of opt-outs and exemptions for so long until each item is settled.
+    /// Sets how long bulk writes of opt-outs and exemptions are retried while any item has no final outcome.
     pub fn with_patience(self, total: Duration) -> Self {
-        Self { bulks: Policy { total, ..retry::STANDARD }, ..self }
+        Self { bulk_write_policy: Policy { total, ..retry::STANDARD }, ..self }
     }
 
-    /// The same client, which calls `warn` whenever a cluster with several tenants serves a request for the default tenant because
-    /// the request names none.
+    /// Calls `warn` whenever a cluster with several tenants serves a request for the default tenant because the request
+    /// names none.
     pub fn on_default_tenant(self, warn: fn()) -> Self {
         Self { on_default_tenant: warn, ..self }
     }
 
-    /// May this number be called?
+    /// Checks whether a number may be called.
     pub async fn check(&self, request: v1::CheckRequest) -> Result<v1::CheckResponse, Error> {
-        let send = async |channel, request| checks(channel).check(request).await;
-        let missing = |answer: &v1::CheckResponse| u32::from(is_unavailable(answer));
-        Ok(self.call_for_best(retry::CHECK, request, send, missing).await?)
+        let send = async |channel, request| check_client(channel).check(request).await;
+        let unresolved = |response: &v1::CheckResponse| u32::from(is_unavailable(response));
+        Ok(self.call_for_best(retry::CHECK, request, send, unresolved).await?)
     }
 
-    /// May these numbers be called?
+    /// Checks many numbers in one request.
     pub async fn bulk_check(&self, request: v1::BulkCheckRequest) -> Result<v1::BulkCheckResponse, Error> {
         let policy = retry::CHECK.for_numbers(request.items.len());
-        let send = async |channel, request| checks(channel).bulk_check(request).await;
-        let missing = |answer: &v1::BulkCheckResponse| {
-            let missing = answer.results.iter().filter(|result| is_unavailable(result)).count();
-            u32::try_from(missing).unwrap_or(u32::MAX)
+        let send = async |channel, request| check_client(channel).bulk_check(request).await;
+        let unresolved = |response: &v1::BulkCheckResponse| {
+            let unresolved = response.results.iter().filter(|result| is_unavailable(result)).count();
+            u32::try_from(unresolved).unwrap_or(u32::MAX)
         };
-        Ok(self.call_for_best(policy, request, send, missing).await?)
+        Ok(self.call_for_best(policy, request, send, unresolved).await?)
     }
 
-    /// The same in the compact encoding, for large volumes.
+    /// Like [`Client::bulk_check`], in a compact encoding for large volumes.
     pub async fn packed_check(&self, request: v1::PackedCheckRequest) -> Result<v1::PackedCheckResponse, Error> {
         let policy = retry::CHECK.for_numbers(request.numbers.len());
-        let send = async |channel, request| checks(channel).packed_check(request).await;
-        let missing = |answer: &v1::PackedCheckResponse| {
-            let missing = answer.verdicts.iter().filter(|verdict| **verdict == v1::PackedVerdict::Unavailable as u8);
-            u32::try_from(missing.count()).unwrap_or(u32::MAX)
+        let send = async |channel, request| check_client(channel).packed_check(request).await;
+        let unresolved = |response: &v1::PackedCheckResponse| {
+            let unresolved =
+                response.verdicts.iter().filter(|verdict| **verdict == v1::PackedVerdict::Unavailable as u8);
+            u32::try_from(unresolved.count()).unwrap_or(u32::MAX)
         };
-        Ok(self.call_for_best(policy, request, send, missing).await?)
+        Ok(self.call_for_best(policy, request, send, unresolved).await?)
     }
 
-    /// Checks numbers as they come; answers come in their order. Not repeated when the router goes away.
+    /// Checks a stream of numbers. Responses arrive in request order. The stream is not retried if the router fails.
     pub async fn check_stream(
         &self,
         requests: impl Stream<Item = v1::CheckRequest> + Send + 'static,
     ) -> Result<Streaming<v1::CheckResponse>, Error> {
-        let channel = self.routers.first_alive(CONNECT).await?;
-        let response = checks(channel).check_stream(self.named(requests)).await?;
-        Ok(self.message(response))
+        let channel = self.routers.first_ready(CONNECT_TIMEOUT).await?;
+        let response = check_client(channel).check_stream(self.new_request(requests)).await?;
+        Ok(self.unwrap_response(response))
     }
 
     /// Makes one attempt, on the first router that is ready.
@@ -274,57 +276,57 @@ impl Client {
     where
         F: Future<Output = Result<Response<R>, Status>>,
     {
-        let mut request = self.named(message);
+        let mut request = self.new_request(message);
         request.set_timeout(timeout);
-        Ok(self.message(send(self.routers.first_alive(CONNECT).await?, request).await?))
+        Ok(self.unwrap_response(send(self.routers.first_ready(CONNECT_TIMEOUT).await?, request).await?))
     }
 
-    /// Makes a call to which any answer is final.
+    /// Calls with retries, and returns the first successful response.
     async fn call<M: Clone, R, F>(
         &self,
         policy: Policy,
         message: M,
         send: impl Fn(Channel, Request<M>) -> F,
-    ) -> Result<R, Failed>
+    ) -> Result<R, CallError>
     where
         F: Future<Output = Result<Response<R>, Status>>,
     {
         self.call_for_best(policy, message, send, |_| 0).await
     }
 
-    /// Makes a call that another router may answer better, as long as something is `missing` from the answer.
+    /// Like `call`, but also retries while the response has `unresolved` items, which another router may resolve.
     async fn call_for_best<M: Clone, R, F>(
         &self,
         policy: Policy,
         message: M,
         send: impl Fn(Channel, Request<M>) -> F,
-        missing: fn(&R) -> u32,
-    ) -> Result<R, Failed>
+        unresolved: fn(&R) -> u32,
+    ) -> Result<R, CallError>
     where
         F: Future<Output = Result<Response<R>, Status>>,
     {
-        let attempt = |channel, limit| {
-            let mut request = self.named(message.clone());
-            request.set_timeout(limit);
-            let sent = send(channel, request);
+        let attempt = |channel, timeout| {
+            let mut request = self.new_request(message.clone());
+            request.set_timeout(timeout);
+            let pending = send(channel, request);
             async move {
-                let answer = self.message(sent.await?);
-                let missing = missing(&answer);
-                Ok(Tried::scored(answer, missing))
+                let response = self.unwrap_response(pending.await?);
+                let unresolved = unresolved(&response);
+                Ok(AttemptResponse::new(response, unresolved))
             }
         };
         self.routers.run(policy, attempt).await
     }
 
-    fn message<R>(&self, response: Response<R>) -> R {
+    fn unwrap_response<R>(&self, response: Response<R>) -> R {
         if response.metadata().contains_key(TENANT_DEFAULTED_KEY) {
             (self.on_default_tenant)();
         }
         response.into_inner()
     }
 
-    /// A request that names the tenant, and who calls.
-    fn named<M>(&self, message: M) -> Request<M> {
+    /// Wraps `message` in a request with the tenant and authorization headers.
+    fn new_request<M>(&self, message: M) -> Request<M> {
         let mut request = Request::new(message);
         if let Some(tenant) = &self.tenant {
             request.metadata_mut().insert(TENANT_KEY, tenant.clone());
@@ -337,19 +339,19 @@ impl Client {
 }
 
 fn connect(address: &str, ca: Option<&CaFile>) -> Result<Channel, Error> {
-    let bad = || Error::BadAddress(address.to_owned());
-    let (place, ca) = match address.split_once("://") {
-        Some(("http", place)) => (place, None),
-        Some(("https", place)) => (place, Some(ca.ok_or_else(|| Error::NoCa(address.to_owned()))?)),
-        Some(_) => return Err(bad()),
+    let bad_address = || Error::BadAddress(address.to_owned());
+    let (authority, ca) = match address.split_once("://") {
+        Some(("http", authority)) => (authority, None),
+        Some(("https", authority)) => (authority, Some(ca.ok_or_else(|| Error::NoCa(address.to_owned()))?)),
+        Some(_) => return Err(bad_address()),
         None => (address, ca),
     };
-    let endpoint = Endpoint::from_shared(format!("http://{place}")).map_err(|_| bad())?;
+    let endpoint = Endpoint::from_shared(format!("http://{authority}")).map_err(|_| bad_address())?;
     if endpoint.uri().port_u16().is_none() {
-        return Err(bad());
+        return Err(bad_address());
     }
     let endpoint = endpoint
-        .connect_timeout(CONNECT)
+        .connect_timeout(CONNECT_TIMEOUT)
         .tcp_nodelay(true)
         .http2_keep_alive_interval(KEEPALIVE)
         .keep_alive_timeout(KEEPALIVE)
@@ -358,19 +360,19 @@ fn connect(address: &str, ca: Option<&CaFile>) -> Result<Channel, Error> {
     Ok(ca.map_or_else(|| endpoint.connect_lazy(), |ca| ca.channel(&endpoint)))
 }
 
-fn checks(channel: Channel) -> CheckServiceClient<Channel> {
-    CheckServiceClient::new(channel).max_decoding_message_size(MAX_ANSWER_BYTES)
+fn check_client(channel: Channel) -> CheckServiceClient<Channel> {
+    CheckServiceClient::new(channel).max_decoding_message_size(MAX_RESPONSE_BYTES)
 }
 
-fn registries(channel: Channel) -> RegistryServiceClient<Channel> {
-    RegistryServiceClient::new(channel).max_decoding_message_size(MAX_ANSWER_BYTES)
+fn registry_client(channel: Channel) -> RegistryServiceClient<Channel> {
+    RegistryServiceClient::new(channel).max_decoding_message_size(MAX_RESPONSE_BYTES)
 }
 
 fn is_unavailable(response: &v1::CheckResponse) -> bool {
     response.unknown_cause() == v1::UnknownCause::Unavailable
 }
 
-/// The request's id; made if there is none.
+/// Returns the request ID, after generating one if it is empty.
 fn name(request_id: &mut String) -> String {
     if request_id.is_empty() {
         *request_id = Uuid::now_v7().to_string();
@@ -378,9 +380,9 @@ fn name(request_id: &mut String) -> String {
     request_id.clone()
 }
 
-/// A write was refused if it surely was not done; else that is not known.
-fn unconfirmed(failed: Failed, request_id: String) -> Error {
-    if failed.maybe_done { Error::Unknown { request_id, status: Box::new(failed.status) } } else { failed.into() }
+/// Converts the failure of a write, to [`Error::Unknown`] if any attempt may have been applied.
+fn unconfirmed(error: CallError, request_id: String) -> Error {
+    if error.maybe_applied { Error::Unknown { request_id, status: Box::new(error.status) } } else { error.into() }
 }
 
 #[cfg(test)]
@@ -388,29 +390,31 @@ mod tests {
     use tokio::net::TcpListener;
     use tonic::Code;
 
-    use super::suppress::suppressions;
+    use super::suppress::suppression_client;
     use super::*;
 
-    /// An address where nobody listens.
-    async fn nobody() -> String {
+    /// Returns an address with no listener.
+    async fn unused_address() -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         format!("http://{}", listener.local_addr().expect("bound"))
     }
 
     #[test]
-    fn what_may_have_been_done_is_not_said_to_have_changed_nothing() {
+    fn unconfirmed_write_error_omits_nothing_was_changed() {
         let status = Status::unavailable("no leader of shard 3 was found in time; nothing was changed, try again");
-        let said = unconfirmed(Failed { status, maybe_done: true }, "7".into()).to_string();
-        assert!(said.contains("may have been applied") && said.ends_with("was found in time"), "{said}");
+        let message = unconfirmed(CallError { status, maybe_applied: true }, "7".into()).to_string();
+        assert!(message.contains("may have been applied") && message.ends_with("was found in time"), "{message}");
     }
 
     #[tokio::test]
-    async fn what_reached_no_router_was_not_done() {
-        let client = Client::new([nobody().await, nobody().await]).expect("addresses");
-        let send = async |channel, request| suppressions(channel).add_suppression(request).await;
-        let failed =
-            client.call(retry::CHECK, v1::AddSuppressionRequest::default(), send).await.expect_err("nobody is there");
-        assert_eq!(failed.status.code(), Code::Unavailable);
-        assert!(!failed.maybe_done, "{failed:?}");
+    async fn write_that_reached_no_router_is_not_applied() {
+        let client = Client::new([unused_address().await, unused_address().await]).expect("addresses");
+        let send = async |channel, request| suppression_client(channel).add_suppression(request).await;
+        let error = client
+            .call(retry::CHECK, v1::AddSuppressionRequest::default(), send)
+            .await
+            .expect_err("no router is listening");
+        assert_eq!(error.status.code(), Code::Unavailable);
+        assert!(!error.maybe_applied, "{error:?}");
     }
 }

@@ -12,32 +12,35 @@ use tonic::Streaming;
 use tonic::transport::Channel;
 
 use super::attempts::Policy;
-use super::{CONNECT, Client, Error, MAX_ANSWER_BYTES, name, retry, unconfirmed};
+use super::{CONNECT_TIMEOUT, Client, Error, MAX_RESPONSE_BYTES, name, retry, unconfirmed};
 
 dnc_proto::client_methods!();
 
 impl Client {
     /// Reports what was checked in a period. The time limits grow by `audit_time_s`.
     pub async fn compliance(&self, request: v1::ComplianceRequest) -> Result<v1::ComplianceReport, Error> {
-        let (usual, more) = (retry::STANDARD, Duration::from_secs(request.audit_time_s.max(3).into()));
-        let policy = Policy { attempt: usual.attempt + more, total: usual.total + more, ..usual };
+        let (standard, extra) = (retry::STANDARD, Duration::from_secs(request.audit_time_s.max(3).into()));
+        let policy = Policy { attempt: standard.attempt + extra, total: standard.total + extra, ..standard };
         let send = async |channel, request| {
-            ReportServiceClient::new(channel).max_decoding_message_size(MAX_ANSWER_BYTES).get_compliance(request).await
+            ReportServiceClient::new(channel)
+                .max_decoding_message_size(MAX_RESPONSE_BYTES)
+                .get_compliance(request)
+                .await
         };
         Ok(self.call(policy, request, send).await?)
     }
 
     /// Explains the state of a shard, a node or a number's shard, and what to do about it.
-    pub async fn explain(&self, what: What) -> Result<v1::Explanation, Error> {
+    pub async fn explain(&self, subject: What) -> Result<v1::Explanation, Error> {
         let send = async |channel, request| ClusterServiceClient::new(channel).explain(request).await;
-        Ok(self.call(retry::STANDARD, v1::ExplainRequest { what: Some(what) }, send).await?)
+        Ok(self.call(retry::STANDARD, v1::ExplainRequest { what: Some(subject) }, send).await?)
     }
 
     /// Removes a rule. If a retry does not find the rule, an earlier attempt may have removed it.
     pub async fn remove_rule(&self, id: &str) -> Result<v1::RemoveRuleResponse, Error> {
         let send = async |channel, request| RuleServiceClient::new(channel).remove_rule(request).await;
-        let removed = self.call(retry::CHANGE, v1::RemoveRuleRequest { id: id.into() }, send).await;
-        removed.map_err(|failed| unconfirmed(failed, id.into()))
+        let result = self.call(retry::CHANGE, v1::RemoveRuleRequest { id: id.into() }, send).await;
+        result.map_err(|error| unconfirmed(error, id.into()))
     }
 
     /// Exports the violations of a period as CSV, which is complete only if the stream ends without an error. The call is not retried.
@@ -45,9 +48,10 @@ impl Client {
         &self,
         request: v1::ExportViolationsRequest,
     ) -> Result<Streaming<v1::ExportAuditResponse>, Error> {
-        let router = ReportServiceClient::new(self.routers.first_alive(CONNECT).await?);
-        Ok(self
-            .message(router.max_decoding_message_size(MAX_ANSWER_BYTES).export_violations(self.named(request)).await?))
+        let router = ReportServiceClient::new(self.routers.first_ready(CONNECT_TIMEOUT).await?);
+        Ok(self.unwrap_response(
+            router.max_decoding_message_size(MAX_RESPONSE_BYTES).export_violations(self.new_request(request)).await?,
+        ))
     }
 
     /// Exports audit records as a file, which is complete only if the stream ends without an error. The call is not retried.
@@ -55,7 +59,9 @@ impl Client {
         &self,
         request: v1::ExportAuditRequest,
     ) -> Result<Streaming<v1::ExportAuditResponse>, Error> {
-        let router = AuditServiceClient::new(self.routers.first_alive(CONNECT).await?);
-        Ok(self.message(router.max_decoding_message_size(MAX_ANSWER_BYTES).export_audit(self.named(request)).await?))
+        let router = AuditServiceClient::new(self.routers.first_ready(CONNECT_TIMEOUT).await?);
+        Ok(self.unwrap_response(
+            router.max_decoding_message_size(MAX_RESPONSE_BYTES).export_audit(self.new_request(request)).await?,
+        ))
     }
 }

@@ -7,7 +7,7 @@ use super::attempts::Policy;
 pub const CHECK: Policy = policy(300, 1_000, 5);
 pub const STANDARD: Policy = policy(6_000, 10_000, 50);
 pub const LOOKUP: Policy = policy(12_000, 15_000, 50);
-/// Longer than a router tries to notify all shards.
+/// Exceeds the time that a router spends trying to notify all shards.
 pub const CHANGE: Policy = policy(14_000, 30_000, 50);
 pub const PLAN: Policy = policy(18_000, 40_000, 100);
 pub const ACTIVATION: Policy = policy(240_000, 300_000, 200);

@@ -13,31 +13,29 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::known::{Known, open_items};
-use super::{CONNECT, Client, Error, MAX_ANSWER_BYTES, name, retry, unconfirmed};
+use super::bulk_outcome::{BulkOutcome, unresolved_items};
+use super::{CONNECT_TIMEOUT, Client, Error, MAX_RESPONSE_BYTES, name, retry, unconfirmed};
 
-/// Bytes of a file sent at a time.
 const CHUNK_BYTES: usize = 256 << 10;
-/// Pieces read ahead.
-const AHEAD: usize = 8;
-/// Entries that are looked up before a removal: far more than a number can have.
-const ENTRIES: u32 = 1_000;
+const READ_AHEAD_CHUNKS: usize = 8;
+/// The limit of the search that precedes a removal. It far exceeds the entries that one number can have.
+const REMOVAL_SEARCH_LIMIT: u32 = 1_000;
 
 // === impl Client ===
 
 impl Client {
-    /// Lists many numbers. Makes the request id if there is none. Each result says what became of its number.
+    /// Adds many opt-outs, and returns a result per number. Generates `request_id` if it is empty.
     pub async fn bulk_add_suppressions(
         &self,
         mut request: v1::BulkAddSuppressionsRequest,
     ) -> Result<v1::BulkSuppressionsResponse, Error> {
         let request_id = name(&mut request.request_id);
-        let send = async |channel, request| suppressions(channel).bulk_add_suppressions(request).await;
-        self.write_all(request, request_id, send).await
+        let send = async |channel, request| suppression_client(channel).bulk_add_suppressions(request).await;
+        self.bulk_write(request, request_id, send).await
     }
 
-    /// Removes a number from a live registry: the entries that the request names, or those that there
-    /// are now of its scope. Makes the request id if there is none.
+    /// Removes a number from an internal (opt-out) registry: the entries in `entry_ids`, or else the current entries of
+    /// the request's scope. Generates `request_id` if it is empty.
     pub async fn remove_suppression(
         &self,
         mut request: v1::RemoveSuppressionRequest,
@@ -47,32 +45,32 @@ impl Client {
             let search = v1::SearchSuppressionsRequest {
                 number: request.phone_number.clone(),
                 registry: registry.to_owned(),
-                limit: ENTRIES,
+                limit: REMOVAL_SEARCH_LIMIT,
                 ..v1::SearchSuppressionsRequest::default()
             };
-            let standing = self.search_suppressions(search).await?.suppressions;
-            // Where there are several scopes the router asks which one is meant.
-            if standing.iter().all(|entry| entry.scope == standing[0].scope) {
-                request.entry_ids = standing.into_iter().map(|entry| entry.suppression_id).collect();
+            let active = self.search_suppressions(search).await?.suppressions;
+            // If the entries have different scopes, the router requires the client to choose one.
+            if active.iter().all(|entry| entry.scope == active[0].scope) {
+                request.entry_ids = active.into_iter().map(|entry| entry.suppression_id).collect();
             }
         }
         let request_id = name(&mut request.request_id);
-        let send = async |channel, request| suppressions(channel).remove_suppression(request).await;
-        self.call(retry::STANDARD, request, send).await.map_err(|failed| unconfirmed(failed, request_id))
+        let send = async |channel, request| suppression_client(channel).remove_suppression(request).await;
+        self.call(retry::STANDARD, request, send).await.map_err(|error| unconfirmed(error, request_id))
     }
 
-    /// Removes many numbers. Makes the request id if there is none. Each result says what became of its number.
+    /// Removes many opt-outs, and returns a result per number. Generates `request_id` if it is empty.
     pub async fn bulk_remove_suppressions(
         &self,
         mut request: v1::BulkRemoveSuppressionsRequest,
     ) -> Result<v1::BulkSuppressionsResponse, Error> {
         let request_id = name(&mut request.request_id);
-        let send = async |channel, request| suppressions(channel).bulk_remove_suppressions(request).await;
-        self.write_all(request, request_id, send).await
+        let send = async |channel, request| suppression_client(channel).bulk_remove_suppressions(request).await;
+        self.bulk_write(request, request_id, send).await
     }
 
-    /// Sends a bulk until each of its items is settled or the time is up.
-    async fn write_all<M: Clone, F>(
+    /// Retries a bulk write until every item has a final outcome or the deadline passes.
+    async fn bulk_write<M: Clone, F>(
         &self,
         message: M,
         request_id: String,
@@ -81,82 +79,85 @@ impl Client {
     where
         F: Future<Output = Result<Response<v1::BulkSuppressionsResponse>, Status>>,
     {
-        let known = Mutex::new(Known::default());
+        let merged = Mutex::new(BulkOutcome::default());
         let attempt = |channel, request| {
-            known.lock().begin();
-            let sent = send(channel, request);
-            let known = &known;
+            merged.lock().start_attempt();
+            let pending = send(channel, request);
+            let merged = &merged;
             async move {
-                let outcome = sent.await;
-                known.lock().end(outcome)
+                let outcome = pending.await;
+                merged.lock().finish_attempt(outcome)
             }
         };
-        let done = self.call_for_best(self.bulks, message, attempt, open_items).await;
-        match known.into_inner().told() {
-            Some(answer) => Ok(answer),
-            None => done.map_err(|failed| unconfirmed(failed, request_id)),
+        let result = self.call_for_best(self.bulk_write_policy, message, attempt, unresolved_items).await;
+        match merged.into_inner().into_response() {
+            Some(response) => Ok(response),
+            None => result.map_err(|error| unconfirmed(error, request_id)),
         }
     }
 
-    /// All entries as text. What came is whole only if the stream ends without an error. Not repeated when the router goes away.
+    /// Exports all entries as text, which is complete only if the stream ends without an error. The call is not
+    /// retried.
     pub async fn export_suppressions(
         &self,
         request: v1::ExportSuppressionsRequest,
     ) -> Result<Streaming<v1::ExportSuppressionsResponse>, Error> {
-        let channel = self.routers.first_alive(CONNECT).await?;
-        Ok(self.message(suppressions(channel).export_suppressions(self.named(request)).await?))
+        let channel = self.routers.first_ready(CONNECT_TIMEOUT).await?;
+        Ok(self.unwrap_response(suppression_client(channel).export_suppressions(self.new_request(request)).await?))
     }
 
-    /// Takes in a file that was exported, and tells how many bytes of it are sent. Not repeated when the router goes
-    /// away; importing the file again adds nothing twice.
+    /// Imports an exported file, reporting the bytes sent to `progress`. The call is not retried, but importing the
+    /// same file again creates no duplicates.
     pub async fn import_suppressions(
         &self,
         header: v1::ImportSuppressionsHeader,
         file: &Path,
         mut progress: impl FnMut(u64),
     ) -> Result<v1::ImportSuppressionsResponse, Error> {
-        let unreadable = |source| Error::File { file: file.display().to_string(), source };
-        let mut content = File::open(file).await.map_err(unreadable)?;
-        let channel = self.routers.first_alive(CONNECT).await?;
-        let (sender, parts) = mpsc::channel(AHEAD);
+        let file_error = |source| Error::File { file: file.display().to_string(), source };
+        let mut content = File::open(file).await.map_err(file_error)?;
+        let channel = self.routers.first_ready(CONNECT_TIMEOUT).await?;
+        let (sender, parts) = mpsc::channel(READ_AHEAD_CHUNKS);
         let sending = async {
-            let put = async |part| sender.send(v1::ImportSuppressionsRequest { part }).await.is_ok();
-            let mut go_on = put(Some(Part::Header(header))).await;
+            let send_part = async |part| sender.send(v1::ImportSuppressionsRequest { part }).await.is_ok();
+            let mut is_open = send_part(Some(Part::Header(header))).await;
             let mut sent = 0;
-            while go_on {
+            while is_open {
                 let mut buffer = Vec::with_capacity(CHUNK_BYTES);
                 let read = (&mut content).take(CHUNK_BYTES as u64).read_to_end(&mut buffer).await;
                 match read {
                     Ok(0) => break,
                     Ok(_) => {
                         sent += buffer.len() as u64;
-                        go_on = put(Some(Part::Chunk(buffer))).await;
+                        is_open = send_part(Some(Part::Chunk(buffer))).await;
                         progress(sent);
                     }
-                    Err(why) => {
-                        // What was sent is not all there is, and must not look as if it were: a part without content is refused.
-                        put(None).await;
-                        return Err(unreadable(why));
+                    Err(error) => {
+                        // Send an empty part, which the router rejects, so that the truncated upload does not look
+                        // complete.
+                        send_part(None).await;
+                        return Err(file_error(error));
                     }
                 }
             }
             drop(sender);
             Ok(())
         };
-        let request = self.named(ReceiverStream::new(parts));
-        let receiving = async { Ok(self.message(suppressions(channel).import_suppressions(request).await?)) };
+        let request = self.new_request(ReceiverStream::new(parts));
+        let receiving =
+            async { Ok(self.unwrap_response(suppression_client(channel).import_suppressions(request).await?)) };
         tokio::pin!(sending, receiving);
         tokio::select! {
-            // The router can refuse before all is sent; then sending ends by itself.
-            done = &mut receiving => done,
+            // The router may reject the import before the upload finishes, which also stops the upload.
+            result = &mut receiving => result,
             sent = &mut sending => match sent {
                 Ok(()) => receiving.await,
-                Err(why) => Err(why),
+                Err(error) => Err(error),
             },
         }
     }
 }
 
-pub(super) fn suppressions(channel: Channel) -> SuppressionServiceClient<Channel> {
-    SuppressionServiceClient::new(channel).max_decoding_message_size(MAX_ANSWER_BYTES)
+pub(super) fn suppression_client(channel: Channel) -> SuppressionServiceClient<Channel> {
+    SuppressionServiceClient::new(channel).max_decoding_message_size(MAX_RESPONSE_BYTES)
 }

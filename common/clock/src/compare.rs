@@ -1,4 +1,4 @@
-//! What time it is in a cluster of which a clock may be wrong, and which one it is. Pure.
+//! Derives the cluster time from several clocks, and identifies the ones that are skewed. No I/O.
 
 use std::fmt;
 
@@ -7,52 +7,57 @@ use dnc_core::ids::NodeId;
 /// A node and the time that it reported, in milliseconds since 1970: `None` if it did not respond.
 pub type NodeClock = (NodeId, Option<u64>);
 
-/// Clocks that differ by no more agree, milliseconds: answers take their time, and a node that is silent holds the others' up.
+/// The largest difference at which 2 clocks still agree. It allows for response latency, and for an unresponsive node
+/// delaying the other nodes' responses.
 pub const TOLERANCE_MS: u64 = 5_000;
 
 /// The clocks of a cluster at one moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClockComparison {
-    /// What time it is, milliseconds since 1970.
+    /// The cluster time in Unix milliseconds.
     pub now_ms: u64,
-    /// Whether more than half of the nodes have told.
-    pub by_most: bool,
+    /// Whether more than half of the nodes reported their time.
+    pub has_majority: bool,
     /// How far this router's clock is off.
     pub router: ClockOffset,
-    /// How far the clock of each node is that has told.
+    /// The offset of each node that reported its time.
     pub nodes: Vec<(NodeId, ClockOffset)>,
 }
 
-/// By how many milliseconds a clock is ahead of the cluster's, or behind it if that is negative; 0 if the two agree.
+/// How far a clock is ahead of cluster time, in milliseconds: negative if it is behind, and 0 within [`TOLERANCE_MS`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ClockOffset(pub i64);
 
-/// Compares this router's clock with those of the nodes; none if no node has told what time it is.
+/// Compares this router's clock with the nodes' clocks. Returns `None` if no node reported its time.
 ///
-/// The middle one counts, so that one clock that is wrong changes nothing; of two in the middle the later one, by which lists are older.
-pub fn compare(own_ms: u64, told: &[NodeClock]) -> Option<ClockComparison> {
-    let clocks: Vec<(NodeId, u64)> =
-        told.iter().filter_map(|(node, now_ms)| Some((*node, (*now_ms)?))).filter(|(_, now_ms)| *now_ms > 0).collect();
+/// The cluster time is the median, so a single wrong clock has no effect. With an even count, the later of the 2 middle
+/// clocks wins, because it makes lists older.
+pub fn compare(own_ms: u64, node_clocks: &[NodeClock]) -> Option<ClockComparison> {
+    let clocks: Vec<(NodeId, u64)> = node_clocks
+        .iter()
+        .filter_map(|(node, now_ms)| Some((*node, (*now_ms)?)))
+        .filter(|(_, now_ms)| *now_ms > 0)
+        .collect();
     if clocks.is_empty() {
         return None;
     }
     let mut all: Vec<u64> = clocks.iter().map(|(_, now_ms)| *now_ms).chain([own_ms]).collect();
     all.sort_unstable();
-    let middle = all[all.len() / 2];
-    let router = ClockOffset::of(own_ms, middle);
+    let median = all[all.len() / 2];
+    let router = ClockOffset::between(own_ms, median);
     Some(ClockComparison {
-        now_ms: if router.is_off() { middle } else { own_ms },
-        by_most: clocks.len() * 2 > told.len(),
+        now_ms: if router.is_skewed() { median } else { own_ms },
+        has_majority: clocks.len() * 2 > node_clocks.len(),
         router,
-        nodes: clocks.into_iter().map(|(node, now_ms)| (node, ClockOffset::of(now_ms, middle))).collect(),
+        nodes: clocks.into_iter().map(|(node, now_ms)| (node, ClockOffset::between(now_ms, median))).collect(),
     })
 }
 
 // === impl ClockOffset ===
 
 impl ClockOffset {
-    /// How far a clock is off if it is this late by the cluster's.
-    pub fn of(clock_ms: u64, now_ms: u64) -> ClockOffset {
+    /// The offset of a clock that reads `clock_ms` when the cluster time is `now_ms`.
+    pub fn between(clock_ms: u64, now_ms: u64) -> ClockOffset {
         if clock_ms.abs_diff(now_ms) <= TOLERANCE_MS {
             ClockOffset(0)
         } else {
@@ -60,8 +65,8 @@ impl ClockOffset {
         }
     }
 
-    /// Whether it is.
-    pub fn is_off(self) -> bool {
+    /// Whether the clock is outside the tolerance.
+    pub fn is_skewed(self) -> bool {
         self.0 != 0
     }
 }
@@ -75,7 +80,7 @@ impl fmt::Display for ClockOffset {
             7_200_000..172_800_000 => (3_600_000, "hours"),
             _ => (86_400_000, "days"),
         };
-        // To the nearest: what is told of two clocks differs by some milliseconds.
+        // Round to the nearest unit, because the readings of 2 clocks are a few milliseconds apart.
         let count = (ms + unit_ms / 2) / unit_ms;
         write!(f, "{count} {unit} {}", if self.0 < 0 { "behind" } else { "ahead" })
     }
@@ -92,48 +97,49 @@ pub(crate) mod tests {
         (1..).zip(clocks).collect()
     }
 
-    fn compared<const N: usize>(own_ms: u64, clocks: [Option<u64>; N]) -> ClockComparison {
-        compare(own_ms, &clocks_of_nodes(clocks)).expect("somebody has told")
+    fn compare_with<const N: usize>(own_ms: u64, clocks: [Option<u64>; N]) -> ClockComparison {
+        compare(own_ms, &clocks_of_nodes(clocks)).expect("a node should have reported its time")
     }
 
     #[test]
-    fn one_clock_that_is_wrong_changes_nothing_whosever_it_is() {
+    fn single_wrong_clock_has_no_effect() {
         for wrong in [NOW - 10 * DAY, NOW + 4_000 * DAY, 1] {
-            let ours = compared(wrong, [Some(NOW), Some(NOW + 3), Some(NOW - 9)]);
-            assert_eq!((ours.now_ms / 10, ours.router.is_off()), (NOW / 10, true));
-            assert!(ours.nodes.iter().all(|(_, off)| !off.is_off()));
-            let theirs = compared(NOW, [Some(NOW), Some(wrong), Some(NOW + 3)]);
-            assert_eq!((theirs.now_ms, theirs.router), (NOW, ClockOffset(0)));
-            let off: Vec<NodeId> = theirs.nodes.iter().filter(|(_, off)| off.is_off()).map(|(node, _)| *node).collect();
-            assert_eq!(off, [2]);
+            let router_skewed = compare_with(wrong, [Some(NOW), Some(NOW + 3), Some(NOW - 9)]);
+            assert_eq!((router_skewed.now_ms / 10, router_skewed.router.is_skewed()), (NOW / 10, true));
+            assert!(router_skewed.nodes.iter().all(|(_, skew)| !skew.is_skewed()));
+            let node_skewed = compare_with(NOW, [Some(NOW), Some(wrong), Some(NOW + 3)]);
+            assert_eq!((node_skewed.now_ms, node_skewed.router), (NOW, ClockOffset(0)));
+            let skew: Vec<NodeId> =
+                node_skewed.nodes.iter().filter(|(_, skew)| skew.is_skewed()).map(|(node, _)| *node).collect();
+            assert_eq!(skew, [2]);
         }
     }
 
     #[test]
-    fn of_two_clocks_the_later_one_counts() {
-        assert_eq!(compared(NOW - 10 * DAY, [Some(NOW)]).now_ms, NOW);
-        assert_eq!(compared(NOW, [Some(NOW - 10 * DAY)]).now_ms, NOW);
-        assert_eq!(compared(NOW - DAY, [Some(NOW - DAY), Some(NOW), Some(NOW)]).now_ms, NOW);
+    fn later_clock_wins_a_tie() {
+        assert_eq!(compare_with(NOW - 10 * DAY, [Some(NOW)]).now_ms, NOW);
+        assert_eq!(compare_with(NOW, [Some(NOW - 10 * DAY)]).now_ms, NOW);
+        assert_eq!(compare_with(NOW - DAY, [Some(NOW - DAY), Some(NOW), Some(NOW)]).now_ms, NOW);
     }
 
     #[test]
-    fn clocks_that_differ_by_less_than_answers_take_agree() {
-        let compared = compared(NOW, [Some(NOW - 2_000), Some(NOW + 4_000), Some(NOW + 1)]);
-        assert_eq!(compared.now_ms, NOW, "it goes by its own");
-        assert!(compared.nodes.iter().all(|(_, off)| !off.is_off()));
+    fn clocks_within_tolerance_agree() {
+        let comparison = compare_with(NOW, [Some(NOW - 2_000), Some(NOW + 4_000), Some(NOW + 1)]);
+        assert_eq!(comparison.now_ms, NOW, "the router should use its own clock");
+        assert!(comparison.nodes.iter().all(|(_, skew)| !skew.is_skewed()));
     }
 
     #[test]
-    fn who_is_silent_or_has_no_idea_of_the_time_has_no_say() {
+    fn nodes_without_a_time_are_ignored() {
         assert_eq!(compare(NOW, &clocks_of_nodes([None, Some(0)])), None);
-        assert!(!compared(NOW, [None, None, Some(NOW)]).by_most);
-        assert!(compared(NOW, [None, Some(NOW), Some(NOW)]).by_most);
+        assert!(!compare_with(NOW, [None, None, Some(NOW)]).has_majority);
+        assert!(compare_with(NOW, [None, Some(NOW), Some(NOW)]).has_majority);
     }
 
     #[test]
-    fn a_difference_is_told_in_units_that_people_use() {
-        let told = |ms| ClockOffset(ms).to_string();
-        assert_eq!([told(-863_999_990), told(7_000)], ["10 days behind", "7 seconds ahead"]);
-        assert_eq!([told(3_600_000), told(-7_200_000)], ["60 minutes ahead", "2 hours behind"]);
+    fn offset_is_displayed_in_readable_units() {
+        let display = |ms| ClockOffset(ms).to_string();
+        assert_eq!([display(-863_999_990), display(7_000)], ["10 days behind", "7 seconds ahead"]);
+        assert_eq!([display(3_600_000), display(-7_200_000)], ["60 minutes ahead", "2 hours behind"]);
     }
 }

@@ -1,8 +1,8 @@
-//! The time, by the cluster's clock: the age of lists, business relationships and exemptions go by it.
+//! Cluster time, which determines the age of lists, business relationships and exemptions.
 //!
-//! This machine's clock may be wrong. Every few seconds, when routers ask the nodes how they stand, each node says what time it
-//! is; [`compare`] makes one time of that, and from then on this process goes by it. As long as nobody has told, nothing is
-//! judged. Clocks that agree change nothing: the time is this machine's.
+//! The local system clock may be wrong. Routers poll the nodes' status every few seconds, and each node reports its
+//! time. [`mod@compare`] derives one time from those reports, and this process uses it from then on. No check is
+//! evaluated until a node has reported. If the clocks agree, cluster time is the system time.
 
 pub mod compare;
 
@@ -11,7 +11,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwapOption;
-use dnc_core::verdict::Now;
+use dnc_core::verdict::CheckTime;
 use jiff::Timestamp;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
@@ -21,41 +21,41 @@ use tracing::{info, warn};
 
 use self::compare::{ClockComparison, ClockOffset, NodeClock, compare};
 
-/// This process's: a machine has one clock, which is wrong for all that runs on it.
-static PROCESS: LazyLock<Clock> = LazyLock::new(|| Clock::over(machine_ms));
+/// One per process, because a wrong system clock affects everything on the machine.
+static PROCESS_CLOCK: LazyLock<Clock> = LazyLock::new(|| Clock::new(system_now_ms));
 
-/// A clock that is set by those of the nodes.
+/// A clock that synchronizes with the nodes' clocks.
 pub struct Clock {
-    /// The machine's, milliseconds since 1970.
-    machine: fn() -> u64,
-    set: ArcSwapOption<Set>,
-    is_set: watch::Sender<bool>,
-    /// Clocks that were told to be wrong, by the names of their processes.
-    told: Mutex<BTreeMap<String, ClockOffset>>,
+    /// Reads the system clock, in Unix milliseconds.
+    system_clock: fn() -> u64,
+    last_sync: ArcSwapOption<SyncPoint>,
+    synced: watch::Sender<bool>,
+    /// Clocks whose skew has already been logged, by process name.
+    node_clocks: Mutex<BTreeMap<String, ClockOffset>>,
 }
 
-/// How a clock was set last.
-struct Set {
-    /// To what time, milliseconds since 1970, and when.
+/// The result of the last synchronization.
+struct SyncPoint {
+    /// The cluster time at the instant `at`, in Unix milliseconds.
     ms: u64,
     at: Instant,
-    /// How far the machine's was off then.
-    off: ClockOffset,
+    /// The offset of the system clock at that instant.
+    offset: ClockOffset,
 }
 
 /// The clock of this process.
 pub fn process() -> &'static Clock {
-    &PROCESS
+    &PROCESS_CLOCK
 }
 
-/// Now, for judging; none until a node has told what time it is.
-pub fn judging() -> Option<Now> {
-    process().judging()
+/// The current time for evaluating checks, or `None` until a node has reported its time.
+pub fn synced_now() -> Option<CheckTime> {
+    process().synced_now()
 }
 
-/// Now, for whatever shows how lists would be judged.
-pub fn now() -> Now {
-    at(now_ms())
+/// The current time for displaying the status of lists. Uses the system clock until a node has reported its time.
+pub fn now() -> CheckTime {
+    to_now(now_ms())
 }
 
 /// The UTC date.
@@ -63,96 +63,106 @@ pub fn today() -> Date {
     now().today
 }
 
-/// Milliseconds since 1970.
+/// The cluster time in Unix milliseconds.
 pub fn now_ms() -> u64 {
     process().now_ms()
 }
 
-/// The same as a moment.
+/// The cluster time as a [`Timestamp`].
 pub fn timestamp() -> Timestamp {
-    moment(now_ms()).unwrap_or_default()
+    to_timestamp(now_ms()).unwrap_or_default()
 }
 
-/// A moment, milliseconds since 1970, as text (RFC 3339); empty if it is none.
-pub fn time(ms: u64) -> String {
-    moment(ms).map(|at| at.to_string()).unwrap_or_default()
+/// Formats Unix milliseconds as RFC 3339. Returns an empty string if `ms` is out of range.
+pub fn format_rfc3339(ms: u64) -> String {
+    to_timestamp(ms).map(|at| at.to_string()).unwrap_or_default()
 }
 
-fn moment(ms: u64) -> Option<Timestamp> {
+fn to_timestamp(ms: u64) -> Option<Timestamp> {
     i64::try_from(ms).ok().and_then(|ms| Timestamp::from_millisecond(ms).ok())
 }
 
-fn at(ms: u64) -> Now {
-    Now { today: moment(ms).unwrap_or_default().to_zoned(TimeZone::UTC).date(), ms }
+fn to_now(ms: u64) -> CheckTime {
+    CheckTime { today: to_timestamp(ms).unwrap_or_default().to_zoned(TimeZone::UTC).date(), ms }
 }
 
-fn machine_ms() -> u64 {
+fn system_now_ms() -> u64 {
     u64::try_from(Timestamp::now().as_millisecond()).unwrap_or(0)
 }
 
 // === impl Clock ===
 
 impl Clock {
-    /// A clock over that of a machine. Nobody has set it.
-    pub fn over(machine: fn() -> u64) -> Clock {
-        Clock { machine, set: ArcSwapOption::empty(), is_set: watch::Sender::new(false), told: Mutex::default() }
+    /// Creates an unsynchronized clock on top of a system clock that returns Unix milliseconds.
+    pub fn new(system_clock: fn() -> u64) -> Clock {
+        Clock {
+            system_clock,
+            last_sync: ArcSwapOption::empty(),
+            synced: watch::Sender::new(false),
+            node_clocks: Mutex::default(),
+        }
     }
 
-    /// Milliseconds since 1970.
+    /// The cluster time in Unix milliseconds, or the system time until the first synchronization.
     pub fn now_ms(&self) -> u64 {
-        let machine_ms = (self.machine)();
-        self.set.load().as_ref().map_or(machine_ms, |set| set.now_ms(machine_ms, set.at.elapsed()))
+        let system_ms = (self.system_clock)();
+        self.last_sync
+            .load()
+            .as_ref()
+            .map_or(system_ms, |last_sync| last_sync.now_ms(system_ms, last_sync.at.elapsed()))
     }
 
-    /// Now, for judging; none until it is set.
-    pub fn judging(&self) -> Option<Now> {
-        self.set.load().is_some().then(|| at(self.now_ms()))
+    /// The current time for evaluating checks, or `None` until the first synchronization.
+    pub fn synced_now(&self) -> Option<CheckTime> {
+        self.last_sync.load().is_some().then(|| to_now(self.now_ms()))
     }
 
-    /// By how many milliseconds the machine's clock is ahead.
-    pub fn off_ms(&self) -> i64 {
-        self.set.load().as_ref().map_or(0, |set| set.off.0)
+    /// How far the system clock is ahead of cluster time, in milliseconds.
+    pub fn offset_ms(&self) -> i64 {
+        self.last_sync.load().as_ref().map_or(0, |last_sync| last_sync.offset.0)
     }
 
-    /// Returns once it is set.
-    pub async fn is_set(&self) {
-        // It holds the sender itself.
-        let _ = self.is_set.subscribe().wait_for(|is_set| *is_set).await;
+    /// Waits for the first synchronization.
+    pub async fn wait_for_sync(&self) {
+        // Cannot fail, because `self` owns the sender.
+        let _ = self.synced.subscribe().wait_for(|synced| *synced).await;
     }
 
-    /// The nodes' clocks and the machine's, compared.
-    pub fn compare(&self, told: &[NodeClock]) -> Option<ClockComparison> {
-        compare((self.machine)(), told)
+    /// Compares the system clock with the nodes' clocks. Returns `None` if no node reported its time.
+    pub fn compare(&self, node_clocks: &[NodeClock]) -> Option<ClockComparison> {
+        compare((self.system_clock)(), node_clocks)
     }
 
-    /// Sets it by what the nodes say. What only some of them say does not set it anew: it goes on from where it was set.
-    pub fn heed(&self, told: &[NodeClock]) {
-        let Some(compared) = self.compare(told) else { return };
-        if compared.by_most || self.set.load().is_none() {
-            let set = Set { ms: compared.now_ms, at: Instant::now(), off: compared.router };
-            self.set.store(Some(Arc::new(set)));
-            self.is_set.send_replace(true);
+    /// Synchronizes with the times that the nodes reported. Once synchronized, the clock changes only if a majority of
+    /// nodes reported.
+    pub fn synchronize(&self, node_clocks: &[NodeClock]) {
+        let Some(comparison) = self.compare(node_clocks) else { return };
+        if comparison.has_majority || self.last_sync.load().is_none() {
+            let last_sync = SyncPoint { ms: comparison.now_ms, at: Instant::now(), offset: comparison.router };
+            self.last_sync.store(Some(Arc::new(last_sync)));
+            self.synced.send_replace(true);
         }
-        self.tell(&compared);
+        self.report_skew(&comparison);
     }
 
-    /// Shows how far clocks are off, and says so of each when that begins and ends.
-    fn tell(&self, compared: &ClockComparison) {
-        let farthest = compared.nodes.iter().map(|(_, off)| *off).max_by_key(|off| off.0.unsigned_abs());
-        for (of, off) in [("router", compared.router), ("nodes", farthest.unwrap_or_default())] {
-            metrics::gauge!("dnc_clock_off_seconds", "of" => of).set(off.0 as f64 / 1_000.0);
+    /// Updates the offset gauges, and logs when each clock's skew starts and ends.
+    fn report_skew(&self, comparison: &ClockComparison) {
+        let largest_offset =
+            comparison.nodes.iter().map(|(_, offset)| *offset).max_by_key(|offset| offset.0.unsigned_abs());
+        for (label, offset) in [("router", comparison.router), ("nodes", largest_offset.unwrap_or_default())] {
+            metrics::gauge!("dnc_clock_off_seconds", "of" => label).set(offset.0 as f64 / 1_000.0);
         }
-        let nodes = compared.nodes.iter().map(|(node, off)| (format!("node {node}"), *off));
-        let mut told = self.told.lock();
-        for (process, off) in nodes.chain([("this router".to_owned(), compared.router)]) {
-            match (off.is_off(), told.contains_key(&process)) {
+        let nodes = comparison.nodes.iter().map(|(node, offset)| (format!("node {node}"), *offset));
+        let mut logged_skews = self.node_clocks.lock();
+        for (process, offset) in nodes.chain([("this router".to_owned(), comparison.router)]) {
+            match (offset.is_skewed(), logged_skews.contains_key(&process)) {
                 (true, false) => {
-                    warn!(process, "clock skew detected: {off}; using the cluster's time instead");
-                    told.insert(process, off);
+                    warn!(process, "clock skew detected: {offset}; using the cluster's time instead");
+                    logged_skews.insert(process, offset);
                 }
                 (false, true) => {
                     info!(process, "clock skew resolved");
-                    told.remove(&process);
+                    logged_skews.remove(&process);
                 }
                 _ => {}
             }
@@ -160,14 +170,17 @@ impl Clock {
     }
 }
 
-// === impl Set ===
+// === impl SyncPoint ===
 
-impl Set {
-    /// What time it is, so long after: by the machine's clock, put right, or by the time that has passed. They differ if the machine
-    /// slept, or if its clock was set meanwhile; until the nodes are heard again the later one counts, by which lists are older.
-    fn now_ms(&self, machine_ms: u64, passed: Duration) -> u64 {
-        let passed = u64::try_from(passed.as_millis()).unwrap_or(u64::MAX);
-        machine_ms.saturating_add_signed(-self.off.0).max(self.ms.saturating_add(passed))
+impl SyncPoint {
+    /// The cluster time `elapsed` after this synchronization.
+    ///
+    /// There are 2 estimates: the corrected system time, and the synchronized time plus `elapsed`. They differ if the
+    /// machine was suspended or its clock was changed. Until the next synchronization the later one wins, because it
+    /// makes lists older.
+    fn now_ms(&self, system_ms: u64, elapsed: Duration) -> u64 {
+        let elapsed = u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX);
+        system_ms.saturating_add_signed(-self.offset.0).max(self.ms.saturating_add(elapsed))
     }
 }
 
@@ -178,48 +191,48 @@ mod tests {
     use super::*;
     use crate::compare::tests::clocks_of_nodes;
 
-    /// Noon on 20 December 2026, and a machine that is ten days behind.
+    /// Noon on December 20, 2026.
     const NOW: u64 = 1_797_768_000_000;
     const DAY: u64 = 86_400_000;
 
-    fn slow() -> u64 {
+    fn ten_days_behind() -> u64 {
         NOW - 10 * DAY
     }
 
     fn today(clock: &Clock) -> Option<Date> {
-        clock.judging().map(|now| now.today)
+        clock.synced_now().map(|now| now.today)
     }
 
     #[tokio::test]
-    async fn nothing_is_judged_before_a_node_has_told_the_time_and_then_all_by_that() {
-        let clock = Clock::over(slow);
+    async fn clock_is_unsynced_until_a_node_reports_its_time() {
+        let clock = Clock::new(ten_days_behind);
         assert_eq!(today(&clock), None);
-        clock.heed(&clocks_of_nodes([None, None, None]));
+        clock.synchronize(&clocks_of_nodes([None, None, None]));
         assert_eq!(today(&clock), None);
-        clock.heed(&clocks_of_nodes([None, None, Some(NOW)]));
-        clock.is_set().await;
+        clock.synchronize(&clocks_of_nodes([None, None, Some(NOW)]));
+        clock.wait_for_sync().await;
         assert_eq!(today(&clock), Some(date(2026, 12, 20)));
-        assert_eq!(clock.off_ms(), -864_000_000);
+        assert_eq!(clock.offset_ms(), -864_000_000);
     }
 
     #[test]
-    fn a_minority_of_nodes_does_not_set_a_clock_anew() {
-        let clock = Clock::over(slow);
-        clock.heed(&clocks_of_nodes([Some(NOW), Some(NOW), None]));
-        clock.heed(&clocks_of_nodes([Some(NOW + 900 * DAY), None, None]));
+    fn minority_of_nodes_cannot_change_a_synced_clock() {
+        let clock = Clock::new(ten_days_behind);
+        clock.synchronize(&clocks_of_nodes([Some(NOW), Some(NOW), None]));
+        clock.synchronize(&clocks_of_nodes([Some(NOW + 900 * DAY), None, None]));
         assert_eq!(today(&clock), Some(date(2026, 12, 20)));
-        clock.heed(&clocks_of_nodes([Some(NOW + 900 * DAY), Some(NOW), Some(NOW)]));
+        clock.synchronize(&clocks_of_nodes([Some(NOW + 900 * DAY), Some(NOW), Some(NOW)]));
         assert_eq!(today(&clock), Some(date(2026, 12, 20)));
     }
 
     #[test]
-    fn between_two_rounds_no_list_gets_younger() {
-        let after = Duration::from_secs(2);
-        let agrees = Set { ms: NOW, at: Instant::now(), off: ClockOffset(0) };
-        assert_eq!(agrees.now_ms(NOW + 2_000, after), NOW + 2_000);
-        assert_eq!(agrees.now_ms(NOW - 10 * DAY, after), NOW + 2_000, "the machine's clock was set back");
-        assert_eq!(agrees.now_ms(NOW + 3 * DAY, after), NOW + 3 * DAY, "the machine slept");
-        let ahead = Set { off: ClockOffset(864_000_000), ..agrees };
-        assert_eq!(ahead.now_ms(NOW + 2_000, after), NOW + 2_000, "the machine's clock was put right");
+    fn time_never_goes_backward_between_syncs() {
+        let elapsed = Duration::from_secs(2);
+        let in_sync = SyncPoint { ms: NOW, at: Instant::now(), offset: ClockOffset(0) };
+        assert_eq!(in_sync.now_ms(NOW + 2_000, elapsed), NOW + 2_000);
+        assert_eq!(in_sync.now_ms(NOW - 10 * DAY, elapsed), NOW + 2_000, "the machine's clock was set back");
+        assert_eq!(in_sync.now_ms(NOW + 3 * DAY, elapsed), NOW + 3 * DAY, "the machine slept");
+        let ahead = SyncPoint { offset: ClockOffset(864_000_000), ..in_sync };
+        assert_eq!(ahead.now_ms(NOW + 2_000, elapsed), NOW + 2_000, "the machine's clock was corrected");
     }
 }

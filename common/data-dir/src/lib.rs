@@ -3,34 +3,33 @@
 //! Voters and nodes write an owner file beside their store ([`write`]). Without that file, the store or the directory's layout
 //! identifies the owner. This crate never opens a store, so that routers can use it without RocksDB; `dnc_meta::owner` does.
 
-mod mark;
+mod owner_file;
 
 use std::path::{Path, PathBuf};
 use std::{fmt, fs};
 
-use dnc_core::codec::Stored;
+use dnc_core::codec::StoredType;
 use dnc_core::ids::NodeId;
 use dnc_proto::ClusterId;
 use serde::{Deserialize, Serialize};
 
-pub use self::mark::write;
+pub use self::owner_file::write;
 
-/// An empty file in the folder of a process that began closed to other machines, or has required TLS.
-pub const PROTECTED: &str = "dnc.protected";
-/// This release.
+/// An empty marker file in the data directory of a process that started on loopback only, or has required TLS.
+pub const PROTECTED_MARKER: &str = "dnc.protected";
 const RELEASE: &str = env!("CARGO_PKG_VERSION");
-/// What to do about most of them.
-const OWN: &str = "start it with its own data directory, or with an empty one if it has none yet";
+/// The advice at the end of most [`OwnershipError`] messages.
+const OWN_DIR_ADVICE: &str = "start it with its own data directory, or with an empty one if it has none yet";
 /// Key of a node's identity in the store's local keyspace.
 pub const NODE_IDENTITY: &[u8] = b"node/identity";
-/// A node's card: there also where its store cannot be read, or is gone.
+/// The file that identifies a node even if its store is unreadable or missing.
 pub const NODE_CARD: &str = "node-card";
-/// What `dnc dev` makes first in its folder.
-const OF_DEV: [&str; 2] = ["meta-1", "node-1"];
-/// What is in each backup's folder.
-const OF_BACKUP: &str = "manifest.json";
+/// The subdirectories that `dnc dev` creates first.
+const DEV_SUBDIRS: [&str; 2] = ["meta-1", "node-1"];
+/// A file that every backup directory contains.
+const BACKUP_MANIFEST: &str = "manifest.json";
 
-/// Which node of which cluster a folder belongs to, as the node keeps it under [`NODE_IDENTITY`].
+/// The cluster and node that own a directory, as stored under [`NODE_IDENTITY`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeIdentity {
     /// The cluster.
@@ -39,133 +38,133 @@ pub struct NodeIdentity {
     pub node: NodeId,
 }
 
-impl Stored for NodeIdentity {
+impl StoredType for NodeIdentity {
     type Codec3 = NodeIdentity;
 }
 
-/// Whose a folder is.
+/// The owner of a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Owner {
-    /// This meta voter's.
+    /// The meta voter with this ID.
     Voter(u64),
-    /// A node's; which one it is, once it knows.
+    /// A node, with its ID once that is known.
     Node(Option<NodeId>),
-    /// All parts of a cluster that `dnc dev` runs.
+    /// A `dnc dev` cluster, with all of its processes.
     Dev,
-    /// Nobody's: there are backups in it.
+    /// No process: the directory contains backups.
     Backups,
 }
 
-/// What a folder says of itself.
+/// The ownership recorded in a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Found {
-    /// Whose it is.
+pub struct Ownership {
+    /// The process that owns the directory.
     pub owner: Owner,
     /// The cluster, once its owner belongs to one.
     pub cluster: Option<ClusterId>,
 }
 
-/// A folder that must not be used by who was given it. Nothing in it was changed.
+/// Why this process must not use its configured data directory. The directory was not modified.
 #[derive(Debug, thiserror::Error)]
-pub enum NotOurs {
-    /// Somebody else's.
-    #[error("data directory {} belongs to {theirs}, but this process is {ours}: {OWN}", .folder.display())]
-    Other {
-        /// The folder.
-        folder: PathBuf,
-        /// Whose it is.
+pub enum OwnershipError {
+    /// Another process owns the directory.
+    #[error("data directory {} belongs to {theirs}, but this process is {ours}: {OWN_DIR_ADVICE}", .dir.display())]
+    OtherOwner {
+        /// The data directory.
+        dir: PathBuf,
+        /// The directory's owner.
         theirs: Owner,
-        /// Who was given it.
+        /// This process.
         ours: Owner,
     },
-    /// Nobody's, and what is in it must not be mixed with anything.
-    #[error("directory {} contains backups, but this process is {ours}: {OWN}", .folder.display())]
+    /// The directory contains backups, which must not be mixed with other data.
+    #[error("directory {} contains backups, but this process is {ours}: {OWN_DIR_ADVICE}", .dir.display())]
     Backups {
-        /// The folder.
-        folder: PathBuf,
-        /// Who was given it.
+        /// The data directory.
+        dir: PathBuf,
+        /// This process.
         ours: Owner,
     },
-    /// Written by a release that knows more than this one.
+    /// A later release wrote the directory in a format that this one cannot read.
     #[error(
         "data directory {} was written by dnc {release} in a format that this release, {RELEASE}, cannot read: \
          start it with dnc {release}",
-        .folder.display()
+        .dir.display()
     )]
-    Newer {
-        /// The folder.
-        folder: PathBuf,
-        /// Which release.
+    NewerFormat {
+        /// The data directory.
+        dir: PathBuf,
+        /// The release that wrote it.
         release: String,
     },
-    /// Of another cluster than most of the voters.
+    /// The directory belongs to a different cluster than the majority of the voters.
     #[error(
         "data directory {} belongs to cluster {cluster}, but the meta voters belong to cluster {theirs}: \
          configure the addresses of its own cluster's voters, or start {ours} with an empty directory",
-        .folder.display()
+        .dir.display()
     )]
     OtherCluster {
-        /// The folder.
-        folder: PathBuf,
-        /// Its cluster.
+        /// The data directory.
+        dir: PathBuf,
+        /// The directory's cluster.
         cluster: ClusterId,
         /// The voters' cluster.
         theirs: ClusterId,
-        /// Who was given it.
+        /// This process.
         ours: Owner,
     },
-    /// Of a node that runs.
+    /// The directory belongs to a node that is already running.
     #[error(
         "data directory {} belongs to node {node}, which is already running at {address}, so this process cannot \
-         use it: {OWN}",
-        .folder.display()
+         use it: {OWN_DIR_ADVICE}",
+        .dir.display()
     )]
-    Runs {
-        /// The folder.
-        folder: PathBuf,
-        /// The node.
+    AlreadyRunning {
+        /// The data directory.
+        dir: PathBuf,
+        /// The running node.
         node: NodeId,
-        /// Where it answers.
+        /// The running node's address.
         address: String,
     },
 }
 
 /// The owners of a directory: several only if it was once used by mistake. `read_store` is used when there is no owner file.
 /// Changes nothing. Blocks.
-pub fn find(folder: &Path, read_store: impl FnOnce(&Path) -> Vec<Found>) -> Result<Vec<Found>, NotOurs> {
-    if let Some(found) = mark::read(folder)? {
-        return Ok(vec![found]);
+pub fn find(dir: &Path, read_store: impl FnOnce(&Path) -> Vec<Ownership>) -> Result<Vec<Ownership>, OwnershipError> {
+    if let Some(ownership) = owner_file::read(dir)? {
+        return Ok(vec![ownership]);
     }
-    let found = if has_store(folder) { read_store(folder) } else { Vec::new() };
-    let owner = if !found.is_empty() {
-        return Ok(found);
-    } else if folder.join(NODE_CARD).exists() {
+    let ownership = if has_store(dir) { read_store(dir) } else { Vec::new() };
+    let owner = if !ownership.is_empty() {
+        return Ok(ownership);
+    } else if dir.join(NODE_CARD).exists() {
         Owner::Node(None)
-    } else if OF_DEV.iter().all(|part| folder.join(part).is_dir()) {
+    } else if DEV_SUBDIRS.iter().all(|subdir| dir.join(subdir).is_dir()) {
         Owner::Dev
-    } else if has_backups(folder) {
+    } else if has_backups(dir) {
         Owner::Backups
     } else {
         return Ok(Vec::new());
     };
-    Ok(vec![Found { owner, cluster: None }])
+    Ok(vec![Ownership { owner, cluster: None }])
 }
 
 /// Whether the directory contains a RocksDB store.
-pub fn has_store(folder: &Path) -> bool {
-    folder.join("CURRENT").exists()
+pub fn has_store(dir: &Path) -> bool {
+    dir.join("CURRENT").exists()
 }
 
-fn has_backups(folder: &Path) -> bool {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
-    { entries }.any(|entry| entry.path().join(OF_BACKUP).is_file())
+fn has_backups(dir: &Path) -> bool {
+    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
+    { entries }.any(|entry| entry.path().join(BACKUP_MANIFEST).is_file())
 }
 
 // === impl Owner ===
 
 impl Owner {
-    /// The same voter, or a node like this one: a node learns from its folder which one it is.
-    pub fn is_like(self, other: Owner) -> bool {
+    /// Whether both can be the same process. Any 2 nodes match, because a node learns its ID from its directory.
+    pub fn is_compatible_with(self, other: Owner) -> bool {
         self == other || matches!((self, other), (Self::Node(_), Self::Node(_)))
     }
 }

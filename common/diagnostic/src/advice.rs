@@ -10,7 +10,7 @@ impl AdviceTable {
     /// The message, followed by the advice for each of its [codes](Diagnostic::codes).
     pub fn render(&self, diagnostic: &Diagnostic) -> String {
         let advice = distinct(diagnostic.codes().into_iter().filter_map(|code| {
-            let (_, template) = self.rows().find(|(known, _)| *known == code)?;
+            let (_, template) = self.rows().find(|(row_code, _)| *row_code == code)?;
             fill(template, diagnostic)
         }));
         if advice.is_empty() { diagnostic.to_string() } else { format!("{diagnostic} ({})", advice.join("; ")) }
@@ -24,8 +24,8 @@ impl AdviceTable {
 
 /// `None` if a parameter is missing.
 fn fill(template: &str, diagnostic: &Diagnostic) -> Option<String> {
-    let part = |(at, part): (usize, &str)| {
-        if at % 2 == 0 { Some(part.to_owned()) } else { diagnostic.params.get(part).map(ToString::to_string) }
+    let part = |(index, part): (usize, &str)| {
+        if index % 2 == 0 { Some(part.to_owned()) } else { diagnostic.params.get(part).map(ToString::to_string) }
     };
     template.split(['{', '}']).enumerate().map(part).collect()
 }

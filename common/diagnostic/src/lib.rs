@@ -53,10 +53,10 @@ pub struct Diagnostic {
 
 /// An error that has a code.
 pub trait Diagnose: fmt::Display {
-    /// Its code and parameters.
+    /// The error's code and parameters.
     fn reason(&self) -> Reason;
 
-    /// The same with its message.
+    /// The error's code, parameters and message.
     fn diagnostic(&self) -> Diagnostic {
         self.reason().message(self.to_string())
     }
@@ -94,13 +94,13 @@ impl Diagnostic {
 
 /// The items in order, without repetitions. For short lists, such as the parameter `causes`.
 pub fn distinct<T: PartialEq>(items: impl IntoIterator<Item = T>) -> Vec<T> {
-    let mut found = Vec::new();
+    let mut unique = Vec::new();
     for item in items {
-        if !found.contains(&item) {
-            found.push(item);
+        if !unique.contains(&item) {
+            unique.push(item);
         }
     }
-    found
+    unique
 }
 
 /// The messages alone, for a text field such as `notes`.

@@ -42,17 +42,17 @@ fn codes() -> BTreeMap<String, BTreeSet<String>> {
     let start = Regex::new(r#"reason!\( *"([a-z0-9_]+)"|\.with_code\( *"([a-z0-9_]+)""#).unwrap();
     let mut codes = BTreeMap::<String, BTreeSet<String>>::new();
     for text in ["common", "core/src", "router"].into_iter().flat_map(|directory| sources(directory, "rs")) {
-        for found in start.captures_iter(&text) {
-            let params = codes.entry(found.extract::<1>().1[0].into()).or_default();
-            params.extend(found.get(2).map(|_| "field".into()));
-            let (rest, mut depth) = (&text[found.get(0).unwrap().end()..], 0);
-            for (at, letter) in rest.char_indices() {
+        for captures in start.captures_iter(&text) {
+            let params = codes.entry(captures.extract::<1>().1[0].into()).or_default();
+            params.extend(captures.get(2).map(|_| "field".into()));
+            let (rest, mut depth) = (&text[captures.get(0).unwrap().end()..], 0);
+            for (offset, letter) in rest.char_indices() {
                 match letter {
                     '(' => depth += 1,
                     ')' if depth == 0 => break,
                     ')' => depth -= 1,
                     ',' if depth == 0 => {
-                        params.extend(rest[at + 1..].trim_start().split([' ', ',', ')']).next().map(String::from))
+                        params.extend(rest[offset + 1..].trim_start().split([' ', ',', ')']).next().map(String::from))
                     }
                     _ => {}
                 }

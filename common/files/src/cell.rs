@@ -8,7 +8,7 @@ use super::decode::text_of;
 use super::field::{Country, local_number, not_digits};
 use super::{LineError, Options};
 use dnc_core::number::PhoneNumber;
-use dnc_core::typed;
+use dnc_core::number_input;
 
 /// What stands between the numbers of a cell.
 const BETWEEN: [char; 7] = [',', ';', '|', '&', '/', '\n', '\t'];
@@ -31,7 +31,7 @@ pub(super) fn numbers(text: &[u8], one: &One<'_>, found: &mut Vec<PhoneNumber>) 
 /// The same for a place that holds one number.
 pub(super) fn number(text: &[u8], one: &One<'_>) -> Result<PhoneNumber, LineError> {
     one(text).or_else(|why| {
-        let plain = typed::plain(&text_of(text)).ok_or(why)?;
+        let plain = number_input::normalize_to_ascii(&text_of(text)).ok_or(why)?;
         single(&plain, one).ok_or_else(|| cause(&plain).unwrap_or(why))
     })
 }
@@ -44,7 +44,7 @@ pub fn phone_number(cell: &str, options: &Options) -> Option<PhoneNumber> {
 
 #[cold]
 fn unusual(text: &[u8], one: &One<'_>, found: &mut Vec<PhoneNumber>, why: LineError) -> Result<(), LineError> {
-    let Some(plain) = typed::plain(&text_of(text)) else {
+    let Some(plain) = number_input::normalize_to_ascii(&text_of(text)) else {
         return Err(not_digits(text).unwrap_or(why));
     };
     let before = found.len();
@@ -58,8 +58,11 @@ fn unusual(text: &[u8], one: &One<'_>, found: &mut Vec<PhoneNumber>, why: LineEr
     }
     found.truncate(before);
     // The national registry's lines, as spreadsheets save them: `"201";"5550100"`.
-    if let Some((area_code, local)) = typed::unwrapped(&plain).split_once([',', ';', '\t', '|'])
-        && let Ok(number) = local_number(typed::unwrapped(area_code).as_bytes(), typed::unwrapped(local).as_bytes())
+    if let Some((area_code, local)) = number_input::strip_wrappers(&plain).split_once([',', ';', '\t', '|'])
+        && let Ok(number) = local_number(
+            number_input::strip_wrappers(area_code).as_bytes(),
+            number_input::strip_wrappers(local).as_bytes(),
+        )
     {
         found.push(number);
         return Ok(());
@@ -69,11 +72,11 @@ fn unusual(text: &[u8], one: &One<'_>, found: &mut Vec<PhoneNumber>, why: LineEr
 
 /// One number with what may stand around it.
 fn single(plain: &str, one: &One<'_>) -> Option<PhoneNumber> {
-    let text = typed::unwrapped(plain);
-    if let Some(digits) = typed::written_out(text) {
+    let text = number_input::strip_wrappers(plain);
+    if let Some(digits) = number_input::expand_scientific_notation(text) {
         return one(digits.as_bytes()).ok();
     }
-    let text = typed::without_extension(text).unwrap_or(text);
+    let text = number_input::without_extension(text).unwrap_or(text);
     one(text.as_bytes()).ok().or_else(|| {
         // In most of the world 00 is dialled where a plus sign is written.
         let abroad = text.strip_prefix("00")?;
@@ -123,8 +126,8 @@ fn side_by_side(plain: &str, one: &One<'_>, found: &mut Vec<PhoneNumber>) -> boo
 /// Why a text is no number, where that can be told better than by its first wrong character.
 fn cause(plain: &str) -> Option<LineError> {
     match () {
-        () if typed::is_shortened(typed::unwrapped(plain)) => Some(LineError::Shortened),
-        () if typed::is_pattern(plain) => Some(LineError::Pattern),
+        () if number_input::is_scientific_notation(number_input::strip_wrappers(plain)) => Some(LineError::Shortened),
+        () if number_input::is_pattern(plain) => Some(LineError::Pattern),
         () if plain.bytes().any(|byte| byte.is_ascii_alphabetic()) => Some(LineError::NotDigits),
         () => None,
     }

@@ -12,7 +12,7 @@ use jiff::tz::Offset;
 use super::decode::text_of;
 use super::pattern::Pattern;
 use super::{LineError, time};
-use dnc_core::typed;
+use dnc_core::number_input;
 
 /// A day in front of the month, and behind it; what stands between them is put in place of `/`.
 const DAYS: [&str; 8] =
@@ -121,7 +121,7 @@ pub fn is_placeholder_date(text: &str) -> bool {
 
 /// A text without what nobody sees in it: some programs put a narrow space in front of AM and PM.
 fn plain(text: &[u8]) -> Cow<'_, [u8]> {
-    let usual = if text.is_ascii() { None } else { typed::plain(&text_of(text)) };
+    let usual = if text.is_ascii() { None } else { number_input::normalize_to_ascii(&text_of(text)) };
     usual.map_or(Cow::Borrowed(text), |usual| Cow::Owned(usual.into_bytes()))
 }
 

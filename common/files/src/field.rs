@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use super::{LineError, ListFileError, Options};
 use dnc_core::area::is_country_code;
 use dnc_core::number::{NumberError, PhoneNumber, has_trunk_prefix};
-use dnc_core::typed::is_decimal_point;
+use dnc_core::number_input::is_decimal_point;
 
 /// The country that numbers without one belong to.
 #[derive(Clone, Copy)]
@@ -211,7 +211,7 @@ fn lacks_country_code(text: &[u8], number: PhoneNumber) -> bool {
         text.iter().skip_while(|byte| !byte.is_ascii_digit()).take_while(|byte| byte.is_ascii_digit()).count();
     (2_000_000_000..10_000_000_000).contains(&digits)
         && leading > 2
-        && PhoneNumber::asked(10_000_000_000 + digits).is_ok()
+        && PhoneNumber::from_u64_strict(10_000_000_000 + digits).is_ok()
 }
 
 /// How many digits the national numbers of a country have, where all have the same.

@@ -5,7 +5,7 @@
 //! that does something unknown, an ambiguous header. What it reports names lines, never their content.
 //!
 //! It never opens files, never keeps more than a buffer of them in memory, and never infers which areas a list covers
-//! from the numbers in it: coverage is what a file's name and tags declare ([`Declared`]).
+//! from the numbers in it: coverage is what a file's name and tags declare ([`ListMetadata`]).
 //!
 //! The entry points are [`read`] for lists, [`preview()`] for their first rows, [`rows`] for opt-outs, [`leads`] for lead
 //! files and [`table`] for exemptions. All get their text from `walk.rs`, which unpacks archives (`archive.rs`), gzip,
@@ -70,8 +70,8 @@ pub use changes::{AmbiguousChange, BlockChange, Changes, Latest, Settled, TooMan
 pub use column_mapping::{ColumnMapping, plain_name};
 pub use dates::{Dates, is_placeholder_date};
 pub use decode::{Encoding, text_of, utf8};
-pub use dnc_core::list_name::{BadNamePattern, Declared, NamePattern, declared_by, declared_by_name};
-pub use dnc_core::registry::{Format, UnknownFormatName};
+pub use dnc_core::list_name::{ListMetadata, NamePattern, NamePatternError, parse_ftc_name, parse_list_name};
+pub use dnc_core::registry::{Format, ParseFormatError};
 pub use entry::{Action, Entry, ListChange, ListKind};
 pub use error::{LineError, ListFileError, SinkError};
 use input::Input;
@@ -128,7 +128,10 @@ fn read_part(
     tally: &mut Tally<'_>,
 ) -> Result<(), ListFileError> {
     let Part { name, outer, encoding, .. } = *part;
-    let declared = options.declared(name).within(outer).ok_or_else(|| ListFileError::Conflict { file: name.into() })?;
+    let declared = options
+        .declared(name)
+        .merge_with_archive(outer)
+        .ok_or_else(|| ListFileError::Conflict { file: name.into() })?;
     if options.purpose == Purpose::WirelessBlocks {
         tally.begin(name, declared, Format::Csv, ListKind::Full)?;
         wireless_blocks::read(input, tally)?;

@@ -2,7 +2,7 @@
 
 pub(super) use dnc_core::list_name::printable;
 
-use super::{Declared, Options, declared_by};
+use super::{ListMetadata, Options, parse_list_name};
 
 /// Names longer than this are cut in reports.
 const MAX_NAME_CHARS: usize = 200;
@@ -23,7 +23,7 @@ pub(super) fn some_of(names: &[String]) -> String {
 
 impl Options {
     /// What a file declares by its name: as the pattern says that is set for such files, or else as the national registry's.
-    pub fn declared(&self, name: &str) -> Declared {
-        declared_by(self.names.as_ref(), name)
+    pub fn declared(&self, name: &str) -> ListMetadata {
+        parse_list_name(self.names.as_ref(), name)
     }
 }

@@ -9,7 +9,7 @@ use std::io::{Read, Seek};
 
 use super::input::ReadSeek;
 use super::tally::{Sink, Tally};
-use super::{BadLine, Declared, Entry, Format, ListFileError, ListKind, Options, SinkError, read_part, walk};
+use super::{BadLine, Entry, Format, ListFileError, ListKind, ListMetadata, Options, SinkError, read_part, walk};
 
 /// No caller gets more entries than this of one file.
 const MAX_ROWS: usize = 1_000;
@@ -44,7 +44,7 @@ pub struct FilePreview {
     /// Whether it is a full list or its changes.
     pub kind: ListKind,
     /// What its name, the archive's name and its first tags declare.
-    pub declared: Declared,
+    pub declared: ListMetadata,
     /// Its header as it stands there: of a table, or the first line that a mapping skips.
     pub header: Option<String>,
     /// Its first numbers or changes.

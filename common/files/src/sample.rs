@@ -38,7 +38,7 @@ pub(super) fn is_phone(cell: &[u8], country: Country, scratch: &mut Vec<PhoneNum
     }
     scratch.clear();
     cell::numbers(cell, &|text| country.separated_number(text), scratch).is_ok()
-        && scratch.iter().all(|number| PhoneNumber::asked(number.to_u64()).is_ok())
+        && scratch.iter().all(|number| PhoneNumber::from_u64_strict(number.to_u64()).is_ok())
 }
 
 /// Whether a cell is a phone number with a short remark.

@@ -5,7 +5,7 @@ use std::fmt;
 use jiff::civil::DateTime;
 use serde::{Deserialize, Serialize};
 
-use super::{Declared, Format, LineError, ListKind, ReadAs, Rejects};
+use super::{Format, LineError, ListKind, ListMetadata, ReadAs, Rejects};
 
 /// The result of reading a list file or an archive of them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,7 +15,7 @@ pub struct Summary {
     /// Files of the archive that are no lists: what a Mac adds next to the real ones, a workbook's sheets of notes.
     pub skipped: Vec<String>,
     /// The areas that the files declare, together, and the date of the oldest of them (none, if any lacks it).
-    pub declared: Declared,
+    pub declared: ListMetadata,
     /// What the files are; all are the same.
     pub kind: ListKind,
     /// Numbers, or changes, handed to the sink, repeated ones counted each time.
@@ -42,7 +42,7 @@ pub struct FileSummary {
     /// Whether it is a full list or its changes.
     pub kind: ListKind,
     /// What its name, its tags and the archive's name declare.
-    pub declared: Declared,
+    pub declared: ListMetadata,
     /// Numbers, or changes, handed to the sink, repeated ones counted each time.
     pub numbers: u64,
     /// The times of the changes; none in a full list, and where changes have none.

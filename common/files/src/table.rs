@@ -14,7 +14,7 @@ use super::sample::{is_annotated_phone, is_phone};
 use super::split::{self, Splitter};
 use super::{Encoding, Format, LeadPhone, LineError, ListFileError, Options, Purpose, ReadAs, cell, text};
 use dnc_core::number::PhoneNumber;
-use dnc_core::typed;
+use dnc_core::number_input;
 
 /// How the first cell of a row begins that sums up the others.
 const TOTALS: [&str; 7] = ["total", "grand total", "subtotal", "count", "sum", "rows", "records"];
@@ -223,7 +223,7 @@ impl Table {
     fn may_be_cut(&self, cell: &[u8]) -> bool {
         // North American numbers have one length, so one that can be dialed is complete.
         let is_complete = |phone: &LeadPhone| {
-            phone.number.is_ok_and(|number| number.is_nanp() && PhoneNumber::asked(number.to_u64()).is_ok())
+            phone.number.is_ok_and(|number| number.is_nanp() && PhoneNumber::from_u64_strict(number.to_u64()).is_ok())
         };
         self.home.may_be_cut(cell, self.previous_length)
             && !(self.purpose == Purpose::Leads && self.phones.last().is_some_and(is_complete))
@@ -421,7 +421,8 @@ fn is_local(cell: &[u8]) -> bool {
 /// Whether a cell holds nothing, or nothing that anybody sees.
 fn is_blank(cell: &[u8]) -> bool {
     split::is_blank(cell)
-        || (!cell.is_ascii() && typed::plain(&text_of(cell)).is_some_and(|text| text.trim().is_empty()))
+        || (!cell.is_ascii()
+            && number_input::normalize_to_ascii(&text_of(cell)).is_some_and(|text| text.trim().is_empty()))
 }
 
 /// Whether a row sums up others: `Total,4`, `(4 rows)`.

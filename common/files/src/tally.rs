@@ -9,8 +9,8 @@ use super::rejects::{GivenBack, Rejects};
 use super::summary::Times;
 use super::time::TimeForm;
 use super::{
-    Action, BadLine, Declared, Encoding, Entry, FileSummary, Format, LineError, ListChange, ListFileError, ListKind,
-    Options, ReadAs, Summary,
+    Action, BadLine, Encoding, Entry, FileSummary, Format, LineError, ListChange, ListFileError, ListKind,
+    ListMetadata, Options, ReadAs, Summary,
 };
 
 /// Headers longer than this are cut in previews.
@@ -76,7 +76,7 @@ enum Scope {
     All,
     /// By far the most common: a file for one area code.
     One(Area),
-    Declared(Declared),
+    Declared(ListMetadata),
 }
 
 // === impl Tally ===
@@ -112,7 +112,7 @@ impl<'a> Tally<'a> {
     pub fn begin(
         &mut self,
         name: &str,
-        declared: Declared,
+        declared: ListMetadata,
         format: Format,
         kind: ListKind,
     ) -> Result<(), ListFileError> {
@@ -315,7 +315,7 @@ impl<'a> Tally<'a> {
         let utc = self.time_form == Some(TimeForm::Zoned);
         let count = |of: fn(&FileSummary) -> u64| self.files.iter().map(of).sum();
         Ok(Summary {
-            declared: Declared::of_all(self.files.iter().map(|file| &file.declared)),
+            declared: ListMetadata::merge_all(self.files.iter().map(|file| &file.declared)),
             kind: self.kind.unwrap_or(ListKind::Full),
             numbers: count(|file| file.numbers),
             times: self.files.iter().flat_map(times).fold(None, |all, at| Some(Times::with(all, at, utc))),

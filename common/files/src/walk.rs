@@ -9,7 +9,7 @@ use super::archive::{self, Archive};
 use super::decode::{self, FromUtf16};
 use super::input::{Budget, Input, ReadSeek, Tracked};
 use super::name::printable_name;
-use super::{Declared, Encoding, ListFileError, Options, json, workbook};
+use super::{Encoding, ListFileError, ListMetadata, Options, json, workbook};
 
 /// The signature of legacy and password-protected Excel workbooks.
 const OLD_WORKBOOK: &[u8] = b"\xd0\xcf\x11\xe0";
@@ -27,7 +27,7 @@ pub(super) struct Part<'a> {
     pub file: &'a str,
     pub sheet: Option<&'a str>,
     /// What the names of the archives around it declare.
-    pub outer: &'a Declared,
+    pub outer: &'a ListMetadata,
     pub encoding: Encoding,
 }
 
@@ -60,8 +60,8 @@ pub(super) fn walk(
     let mut visit = |part: &Part<'_>, input: &mut Input<'_, '_>| visit(part, input);
     let mut walk = Walk { options, budget, visit: &mut visit, skipped: Vec::new(), members: 0 };
     match is_zip {
-        true => walk.archive(name, length, &mut source, &Declared::default(), 0)?,
-        false => walk.stream(name, &mut source, &Declared::default(), 0, false)?,
+        true => walk.archive(name, length, &mut source, &ListMetadata::default(), 0)?,
+        false => walk.stream(name, &mut source, &ListMetadata::default(), 0, false)?,
     }
     Ok(walk.skipped)
 }
@@ -80,13 +80,15 @@ impl Walk<'_, '_> {
         name: &str,
         length: u64,
         source: &mut dyn ReadSeek,
-        outer: &Declared,
+        outer: &ListMetadata,
         depth: usize,
     ) -> Result<(), ListFileError> {
         let options = self.options;
         let archive: Archive<'_> = archive::open(name, length, source, options)?;
-        let outer =
-            &options.declared(name).within(outer).ok_or_else(|| ListFileError::Conflict { file: name.into() })?;
+        let outer = &options
+            .declared(name)
+            .merge_with_archive(outer)
+            .ok_or_else(|| ListFileError::Conflict { file: name.into() })?;
         let skipped = if workbook::is_workbook(&archive) {
             let mut book = workbook::open(name, archive, options)?;
             if depth > 0 {
@@ -116,7 +118,7 @@ impl Walk<'_, '_> {
         &mut self,
         name: &str,
         source: &mut dyn Read,
-        outer: &Declared,
+        outer: &ListMetadata,
         depth: usize,
         is_inflated: bool,
     ) -> Result<(), ListFileError> {

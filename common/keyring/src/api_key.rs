@@ -2,34 +2,34 @@
 
 use std::path::{Path, PathBuf};
 
-use dnc_core::access::{ApiKey, BadApiKey};
+use dnc_core::access::{ApiKey, ParseApiKeyError};
 use rand::Rng;
 
-/// Most bytes of a key file that are read: much more than a key has.
-const MAX_FILE: usize = 4_096;
+/// Size limit for a key file; far more than a key needs.
+const MAX_FILE_BYTES: usize = 4_096;
 
-/// The key of the first admin cannot be read.
+/// Why an API key, such as the initial admin key, could not be read from its file.
 #[derive(Debug, thiserror::Error)]
-pub enum BadAdminKey {
+pub enum ApiKeyFileError {
     /// The file cannot be read.
     #[error("failed to read the key file {}", .0.display())]
     Read(PathBuf, #[source] std::io::Error),
-    /// The file holds something else.
+    /// The file does not contain a valid key.
     #[error("the key file {} does not contain a valid API key", .0.display())]
-    Form(PathBuf, #[source] BadApiKey),
+    Malformed(PathBuf, #[source] ParseApiKeyError),
 }
 
-/// Reads the one key that a file holds; none if the file has no name.
-pub fn read_key(file: &Path) -> Result<Option<ApiKey>, BadAdminKey> {
+/// Reads the single key in a file. Returns `None` if the path is empty.
+pub fn read_key(file: &Path) -> Result<Option<ApiKey>, ApiKeyFileError> {
     if file.as_os_str().is_empty() {
         return Ok(None);
     }
-    let text = std::fs::read_to_string(file).map_err(|why| BadAdminKey::Read(file.into(), why))?;
-    let key = if text.len() > MAX_FILE { Err(BadApiKey::Form) } else { text.trim().parse() };
-    key.map(Some).map_err(|why| BadAdminKey::Form(file.into(), why))
+    let text = std::fs::read_to_string(file).map_err(|error| ApiKeyFileError::Read(file.into(), error))?;
+    let key = if text.len() > MAX_FILE_BYTES { Err(ParseApiKeyError::Format) } else { text.trim().parse() };
+    key.map(Some).map_err(|error| ApiKeyFileError::Malformed(file.into(), error))
 }
 
-/// A new key.
+/// Generates a random API key.
 pub fn generate() -> ApiKey {
     ApiKey::from_random(rand::rng().random_iter())
 }

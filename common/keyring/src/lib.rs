@@ -1,4 +1,5 @@
-//! Keys to encrypt with, which can be changed while what they have sealed is still there: the first one seals, all of them open.
+//! Encryption keys with rotation: the first key encrypts (seals) new data, and every key can decrypt (open) existing
+//! data.
 
 pub mod api_key;
 pub mod seal;
@@ -15,34 +16,34 @@ use base64::engine::general_purpose::STANDARD;
 use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
-/// Most bytes of a key file that are read: much more than its keys have.
-const MAX_FILE: u64 = 64 << 10;
+/// Read limit for a key file; far more than its keys need.
+const MAX_FILE_BYTES: u64 = 64 << 10;
 
-/// Tells keys apart, and tells nothing of what they are.
+/// A short hash that identifies a key without revealing it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyName(pub [u8; 4]);
 
-/// Several keys. Clones share them; by default there are none.
+/// An ordered list of keys, empty by default. Clones share the keys.
 #[derive(Clone, Default)]
 pub struct Keyring(Arc<[(KeyName, Aes256Gcm)]>);
 
-/// What was encrypted.
-pub struct Sealed {
-    /// With which key.
+/// An encrypted message.
+pub struct SealedMessage {
+    /// The key that encrypted the message.
     pub key: KeyName,
-    /// Chosen by chance.
+    /// A random nonce.
     pub nonce: [u8; 12],
-    /// The message, and 16 bytes that hold it against its key.
+    /// The encrypted bytes, followed by the 16-byte authentication tag.
     pub ciphertext: Vec<u8>,
 }
 
-/// A file without keys.
+/// Why a key file could not be loaded.
 #[derive(Debug, thiserror::Error)]
-pub enum BadKeyFile {
-    /// It cannot be read.
+pub enum KeyFileError {
+    /// The file cannot be read.
     #[error("cannot read key file {}", .0.display())]
     Read(PathBuf, #[source] std::io::Error),
-    /// Something else than keys stands in it, or nothing.
+    /// The file is empty or contains something other than keys.
     #[error("key file {} must contain one 32-byte key per line, as 64 hexadecimal digits or in base64", .0.display())]
     Malformed(PathBuf),
 }
@@ -58,55 +59,56 @@ impl fmt::Display for KeyName {
 // === impl Keyring ===
 
 impl Keyring {
-    /// Reads the keys of a file; none if it has no name. Blocks.
-    pub fn load(file: &Path) -> Result<Keyring, BadKeyFile> {
+    /// Loads the keys from a file. An empty path gives an empty keyring. Blocks.
+    pub fn load(file: &Path) -> Result<Keyring, KeyFileError> {
         if file.as_os_str().is_empty() {
             return Ok(Keyring::default());
         }
-        let text = read(file).map_err(|why| BadKeyFile::Read(file.into(), why))?;
-        Keyring::from_text(&text).ok_or_else(|| BadKeyFile::Malformed(file.into()))
+        let text = read(file).map_err(|error| KeyFileError::Read(file.into(), error))?;
+        Keyring::from_text(&text).ok_or_else(|| KeyFileError::Malformed(file.into()))
     }
 
-    /// Reads keys of 32 bytes, hexadecimal or base64, one a line; there must be one at least.
+    /// Parses 32-byte keys in hexadecimal or base64, one per line. Returns `None` if a key is invalid or there are no
+    /// keys.
     pub fn from_text(text: &str) -> Option<Keyring> {
-        let keys: Arc<[_]> = text.split_whitespace().map(key).collect::<Option<_>>()?;
+        let keys: Arc<[_]> = text.split_whitespace().map(parse_key).collect::<Option<_>>()?;
         (!keys.is_empty()).then_some(Keyring(keys))
     }
 
-    /// Whether there is none.
+    /// Whether the keyring has no keys.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     /// Whether there is a key of this name.
     pub fn has(&self, name: &str) -> bool {
-        self.0.iter().any(|(known, _)| known.to_string() == name)
+        self.0.iter().any(|(key_name, _)| key_name.to_string() == name)
     }
 
-    /// The key that seals.
+    /// The name of the key that encrypts new data.
     pub fn first(&self) -> Option<KeyName> {
         self.0.first().map(|(name, _)| *name)
     }
 
-    /// Encrypts a message with the first key. It opens only as what it is said to be.
-    pub fn seal(&self, what: &[u8], message: &[u8]) -> Option<Sealed> {
+    /// Encrypts a message with the first key. Decryption requires the same associated data, `aad`.
+    pub fn seal(&self, aad: &[u8], message: &[u8]) -> Option<SealedMessage> {
         let (key, cipher) = self.0.first()?;
         let nonce = Nonce::generate();
-        let ciphertext = cipher.encrypt(&nonce, Payload { msg: message, aad: what }).ok()?;
-        Some(Sealed { key: *key, nonce: nonce.into(), ciphertext })
+        let ciphertext = cipher.encrypt(&nonce, Payload { msg: message, aad }).ok()?;
+        Some(SealedMessage { key: *key, nonce: nonce.into(), ciphertext })
     }
 
-    /// Whether it is the first key that has sealed a message.
-    pub fn is_newest(&self, what: &[u8], nonce: [u8; 12], ciphertext: &[u8]) -> bool {
-        let payload = Payload { msg: ciphertext, aad: what };
+    /// Whether the message was encrypted with the first key.
+    pub fn uses_newest_key(&self, aad: &[u8], nonce: [u8; 12], ciphertext: &[u8]) -> bool {
+        let payload = Payload { msg: ciphertext, aad };
         self.0.first().is_some_and(|(_, cipher)| cipher.decrypt(&Nonce::from(nonce), payload).is_ok())
     }
 
-    /// Decrypts a message, with whichever key opens it.
-    pub fn open(&self, what: &[u8], nonce: [u8; 12], ciphertext: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
-        let payload = || Payload { msg: ciphertext, aad: what };
-        let opened = self.0.iter().find_map(|(_, cipher)| cipher.decrypt(&Nonce::from(nonce), payload()).ok());
-        opened.map(Zeroizing::new)
+    /// Decrypts a message by trying each key. Returns `None` if none of them works.
+    pub fn open(&self, aad: &[u8], nonce: [u8; 12], ciphertext: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
+        let payload = || Payload { msg: ciphertext, aad };
+        let plaintext = self.0.iter().find_map(|(_, cipher)| cipher.decrypt(&Nonce::from(nonce), payload()).ok());
+        plaintext.map(Zeroizing::new)
     }
 }
 
@@ -117,25 +119,25 @@ impl fmt::Debug for Keyring {
     }
 }
 
-fn key(text: &str) -> Option<(KeyName, Aes256Gcm)> {
+fn parse_key(text: &str) -> Option<(KeyName, Aes256Gcm)> {
     let bytes = Zeroizing::new(match text.len() {
-        64 => unhex(text)?,
+        64 => decode_hex(text)?,
         _ => STANDARD.decode(text).ok()?,
     });
-    // Takes 32 bytes and no others.
+    // Fails unless the key is exactly 32 bytes.
     let cipher = Aes256Gcm::new_from_slice(&bytes).ok()?;
-    let named = Sha256::new_with_prefix(b"dnc/key-name\0").chain_update(&*bytes).finalize();
-    Some((KeyName(*named.first_chunk()?), cipher))
+    let digest = Sha256::new_with_prefix(b"dnc/key-name\0").chain_update(&*bytes).finalize();
+    Some((KeyName(*digest.first_chunk()?), cipher))
 }
 
 fn read(file: &Path) -> std::io::Result<Zeroizing<String>> {
     use std::io::Read;
     let mut text = Zeroizing::new(String::new());
-    std::fs::File::open(file)?.take(MAX_FILE).read_to_string(&mut text)?;
+    std::fs::File::open(file)?.take(MAX_FILE_BYTES).read_to_string(&mut text)?;
     Ok(text)
 }
 
-fn unhex(text: &str) -> Option<Vec<u8>> {
+fn decode_hex(text: &str) -> Option<Vec<u8>> {
     let digits: Vec<u32> = text.chars().map(|digit| digit.to_digit(16)).collect::<Option<_>>()?;
     digits.chunks(2).map(|pair| u8::try_from(pair[0] * 16 + pair.get(1)?).ok()).collect()
 }
@@ -145,13 +147,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_key_seals_and_every_key_opens_what_it_has_sealed() {
+    fn first_key_encrypts_and_every_key_decrypts() {
         let (old, new) = ("07".repeat(32), STANDARD.encode([8; 32]));
         let before = Keyring::from_text(&old).expect("a key");
         let sealed = before.seal(b"x", b"message").expect("sealed");
         let after = Keyring::from_text(&format!("{new}\n{old}\n")).expect("keys");
         assert_eq!(after.open(b"x", sealed.nonce, &sealed.ciphertext).as_deref(), Some(&b"message".to_vec()));
-        assert!(after.open(b"y", sealed.nonce, &sealed.ciphertext).is_none(), "as something else");
+        assert!(after.open(b"y", sealed.nonce, &sealed.ciphertext).is_none(), "different associated data");
         let renewed = after.seal(b"x", b"message").expect("sealed");
         assert!(renewed.key != sealed.key && after.first() == Some(renewed.key));
         assert!(before.open(b"x", renewed.nonce, &renewed.ciphertext).is_none());

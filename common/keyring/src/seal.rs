@@ -1,7 +1,9 @@
-//! Files of backups and exports, sealed: each with a key of its own, which stands at its beginning, sealed with one of the router's.
+//! Streaming encryption of backup and export files. Each file has its own key, which is stored in the file's header,
+//! encrypted with a key from the router's keyring.
 //!
-//! A file goes in pieces, each sealed with its place and with whether it is the last one: none can be changed, moved or left out. That
-//! each file has another key is what lets the pieces be counted, instead of trusting in chance for billions of them.
+//! A file is encrypted in chunks. Each chunk authenticates its index and whether it is the last one, so no chunk can be
+//! modified, reordered or dropped. Per-file keys allow counter nonces, instead of relying on billions of random nonces
+//! not to collide.
 
 use aes_gcm::aead::{Aead, Generate, KeyInit, Payload};
 use aes_gcm::{Aes256Gcm, Key, Nonce};
@@ -9,143 +11,143 @@ use zeroize::Zeroizing;
 
 use crate::{KeyName, Keyring};
 
-/// What a sealed file begins with.
+/// The first bytes of an encrypted file.
 pub const MAGIC: &[u8; 8] = b"dncseal1";
-/// Bytes of a piece before it is sealed, and what sealing adds to each.
-const PIECE: usize = 64 << 10;
-const TAG: usize = 16;
-/// The beginning: the name of the router's key, the nonce, and the file's key.
-const HEAD: usize = MAGIC.len() + 4 + 12 + 32 + TAG;
+/// Plaintext bytes per chunk. Encryption adds [`TAG_BYTES`] to each.
+const CHUNK_BYTES: usize = 64 << 10;
+const TAG_BYTES: usize = 16;
+/// The header: the magic, the name of the router's key, the nonce and the encrypted file key.
+const HEADER_BYTES: usize = MAGIC.len() + 4 + 12 + 32 + TAG_BYTES;
 
-/// The bytes up to the end of the key's name.
-pub const NAMED: usize = MAGIC.len() + 4;
+/// How many leading bytes of a file [`key_name`] needs.
+pub const KEY_NAME_END: usize = MAGIC.len() + 4;
 
 /// The name of the key that a file is encrypted with, from its first bytes; `None` if it is not encrypted.
 pub fn key_name(start: &[u8]) -> Option<String> {
     Some(KeyName(*start.strip_prefix(MAGIC.as_slice())?.first_chunk()?).to_string())
 }
 
-/// Seals a file as it is written.
-pub struct Sealer {
-    pieces: Pieces,
-    waiting: Vec<u8>,
+/// Encrypts a file as it is written.
+pub struct Encryptor {
+    chunk_cipher: ChunkCipher,
+    buffer: Vec<u8>,
 }
 
-/// Opens a file as it is read.
-pub struct Opener {
+/// Decrypts a file as it is read.
+pub struct Decryptor {
     keys: Keyring,
     path: String,
-    /// Once the beginning was read.
-    pieces: Option<Pieces>,
-    waiting: Vec<u8>,
+    /// `None` until the header has been read.
+    chunk_cipher: Option<ChunkCipher>,
+    buffer: Vec<u8>,
 }
 
-/// The file was changed, or sealed with a key that is not there.
+/// The file was modified, or was encrypted with a key that is not in the keyring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct DoesNotOpen;
+pub struct DecryptError;
 
-struct Pieces {
+struct ChunkCipher {
     cipher: Aes256Gcm,
-    next: u64,
+    next_index: u64,
 }
 
-// === impl Pieces ===
+// === impl ChunkCipher ===
 
-impl Pieces {
-    fn nonce(&mut self) -> Nonce<aes_gcm::aead::consts::U12> {
+impl ChunkCipher {
+    fn next_nonce(&mut self) -> Nonce<aes_gcm::aead::consts::U12> {
         let mut nonce = [0; 12];
-        nonce[4..].copy_from_slice(&self.next.to_be_bytes());
-        self.next += 1;
+        nonce[4..].copy_from_slice(&self.next_index.to_be_bytes());
+        self.next_index += 1;
         nonce.into()
     }
 
-    fn seal(&mut self, piece: &[u8], is_last: bool) -> Vec<u8> {
-        let nonce = self.nonce();
-        let payload = Payload { msg: piece, aad: &[u8::from(is_last)] };
-        self.cipher.encrypt(&nonce, payload).expect("a piece is far below what the cipher takes")
+    fn encrypt(&mut self, chunk: &[u8], is_last: bool) -> Vec<u8> {
+        let nonce = self.next_nonce();
+        let payload = Payload { msg: chunk, aad: &[u8::from(is_last)] };
+        self.cipher.encrypt(&nonce, payload).expect("a chunk is far below the cipher's size limit")
     }
 
-    fn open(&mut self, piece: &[u8], is_last: bool) -> Result<Vec<u8>, DoesNotOpen> {
-        let nonce = self.nonce();
-        self.cipher.decrypt(&nonce, Payload { msg: piece, aad: &[u8::from(is_last)] }).map_err(|_| DoesNotOpen)
+    fn decrypt(&mut self, chunk: &[u8], is_last: bool) -> Result<Vec<u8>, DecryptError> {
+        let nonce = self.next_nonce();
+        self.cipher.decrypt(&nonce, Payload { msg: chunk, aad: &[u8::from(is_last)] }).map_err(|_| DecryptError)
     }
 }
 
-// === impl Sealer ===
+// === impl Encryptor ===
 
-impl Sealer {
-    /// Begins a file, if there is a key; with what it begins with.
-    pub fn begin(keys: &Keyring, path: &str) -> Option<(Sealer, Vec<u8>)> {
+impl Encryptor {
+    /// Starts a file. Returns the encryptor and the header to write first, or `None` if the keyring is empty.
+    pub fn start(keys: &Keyring, path: &str) -> Option<(Encryptor, Vec<u8>)> {
         let key: Zeroizing<[u8; 32]> = Zeroizing::new(Key::<Aes256Gcm>::generate().into());
-        let sealed = keys.seal(&named(path), key.as_slice())?;
-        let head = [MAGIC.as_slice(), &sealed.key.0, &sealed.nonce, &sealed.ciphertext].concat();
-        let pieces = Pieces { cipher: Aes256Gcm::new_from_slice(key.as_slice()).ok()?, next: 0 };
-        Some((Sealer { pieces, waiting: Vec::new() }, head))
+        let wrapped_key = keys.seal(&associated_data(path), key.as_slice())?;
+        let header = [MAGIC.as_slice(), &wrapped_key.key.0, &wrapped_key.nonce, &wrapped_key.ciphertext].concat();
+        let chunk_cipher = ChunkCipher { cipher: Aes256Gcm::new_from_slice(key.as_slice()).ok()?, next_index: 0 };
+        Some((Encryptor { chunk_cipher, buffer: Vec::new() }, header))
     }
 
-    /// Takes bytes; what can be written by now.
-    pub fn seal(&mut self, bytes: &[u8]) -> Vec<u8> {
-        self.waiting.extend_from_slice(bytes);
-        let mut sealed = Vec::with_capacity(self.waiting.len() + TAG * (1 + self.waiting.len() / PIECE));
-        let mut taken = 0;
-        // One piece waits: it may be the last.
-        while self.waiting.len() - taken > PIECE {
-            sealed.extend(self.pieces.seal(&self.waiting[taken..taken + PIECE], false));
-            taken += PIECE;
+    /// Buffers plaintext, and returns the ciphertext that is ready to be written.
+    pub fn encrypt(&mut self, bytes: &[u8]) -> Vec<u8> {
+        self.buffer.extend_from_slice(bytes);
+        let mut ciphertext = Vec::with_capacity(self.buffer.len() + TAG_BYTES * (1 + self.buffer.len() / CHUNK_BYTES));
+        let mut consumed = 0;
+        // Hold back one chunk, because it may be the last.
+        while self.buffer.len() - consumed > CHUNK_BYTES {
+            ciphertext.extend(self.chunk_cipher.encrypt(&self.buffer[consumed..consumed + CHUNK_BYTES], false));
+            consumed += CHUNK_BYTES;
         }
-        self.waiting.drain(..taken);
-        sealed
+        self.buffer.drain(..consumed);
+        ciphertext
     }
 
-    /// The end.
+    /// Encrypts the last chunk.
     pub fn finish(mut self) -> Vec<u8> {
-        self.pieces.seal(&self.waiting, true)
+        self.chunk_cipher.encrypt(&self.buffer, true)
     }
 }
 
-// === impl Opener ===
+// === impl Decryptor ===
 
-impl Opener {
-    /// Begins to read a file.
-    pub fn new(keys: Keyring, path: String) -> Opener {
-        Opener { keys, path, pieces: None, waiting: Vec::new() }
+impl Decryptor {
+    /// Creates a decryptor. `path` must be the one that the file was encrypted for.
+    pub fn new(keys: Keyring, path: String) -> Decryptor {
+        Decryptor { keys, path, chunk_cipher: None, buffer: Vec::new() }
     }
 
-    /// Takes bytes as they are stored; what they hold, as far as it is known to be true.
-    pub fn open(&mut self, bytes: &[u8]) -> Result<Vec<u8>, DoesNotOpen> {
-        self.waiting.extend_from_slice(bytes);
-        let mut taken = 0;
-        if self.pieces.is_none() {
-            let Some(head) = self.waiting.get(..HEAD) else { return Ok(Vec::new()) };
-            self.pieces = Some(self.begin(head)?);
-            taken = HEAD;
+    /// Buffers ciphertext, and returns the plaintext that has been authenticated.
+    pub fn decrypt(&mut self, bytes: &[u8]) -> Result<Vec<u8>, DecryptError> {
+        self.buffer.extend_from_slice(bytes);
+        let mut consumed = 0;
+        if self.chunk_cipher.is_none() {
+            let Some(header) = self.buffer.get(..HEADER_BYTES) else { return Ok(Vec::new()) };
+            self.chunk_cipher = Some(self.read_header(header)?);
+            consumed = HEADER_BYTES;
         }
-        let pieces = self.pieces.as_mut().ok_or(DoesNotOpen)?;
-        let mut opened = Vec::with_capacity(self.waiting.len());
-        while self.waiting.len() - taken > PIECE + TAG {
-            opened.extend(pieces.open(&self.waiting[taken..taken + PIECE + TAG], false)?);
-            taken += PIECE + TAG;
+        let chunk_cipher = self.chunk_cipher.as_mut().ok_or(DecryptError)?;
+        let mut plaintext = Vec::with_capacity(self.buffer.len());
+        while self.buffer.len() - consumed > CHUNK_BYTES + TAG_BYTES {
+            plaintext.extend(chunk_cipher.decrypt(&self.buffer[consumed..consumed + CHUNK_BYTES + TAG_BYTES], false)?);
+            consumed += CHUNK_BYTES + TAG_BYTES;
         }
-        self.waiting.drain(..taken);
-        Ok(opened)
+        self.buffer.drain(..consumed);
+        Ok(plaintext)
     }
 
-    /// The end.
-    pub fn finish(self) -> Result<Vec<u8>, DoesNotOpen> {
-        self.pieces.ok_or(DoesNotOpen)?.open(&self.waiting, true)
+    /// Decrypts the last chunk. Fails if the file is truncated.
+    pub fn finish(self) -> Result<Vec<u8>, DecryptError> {
+        self.chunk_cipher.ok_or(DecryptError)?.decrypt(&self.buffer, true)
     }
 
-    fn begin(&self, head: &[u8]) -> Result<Pieces, DoesNotOpen> {
-        let rest = head.strip_prefix(MAGIC.as_slice()).ok_or(DoesNotOpen)?;
-        // The key's name is for people: whichever opens it is the one.
-        let (nonce, sealed) = rest[4..].split_first_chunk::<12>().ok_or(DoesNotOpen)?;
-        let key = self.keys.open(&named(&self.path), *nonce, sealed).ok_or(DoesNotOpen)?;
-        Ok(Pieces { cipher: Aes256Gcm::new_from_slice(&key).map_err(|_| DoesNotOpen)?, next: 0 })
+    fn read_header(&self, header: &[u8]) -> Result<ChunkCipher, DecryptError> {
+        let rest = header.strip_prefix(MAGIC.as_slice()).ok_or(DecryptError)?;
+        // Skip the key's name, which is only informational: every key is tried.
+        let (nonce, wrapped_key) = rest[4..].split_first_chunk::<12>().ok_or(DecryptError)?;
+        let key = self.keys.open(&associated_data(&self.path), *nonce, wrapped_key).ok_or(DecryptError)?;
+        Ok(ChunkCipher { cipher: Aes256Gcm::new_from_slice(&key).map_err(|_| DecryptError)?, next_index: 0 })
     }
 }
 
-/// What the file's key opens as: that of this file, and of no other.
-fn named(path: &str) -> Vec<u8> {
+/// The associated data that binds a file's key to its path.
+fn associated_data(path: &str) -> Vec<u8> {
     [b"dnc/backup-file\0", path.as_bytes()].concat()
 }
 
@@ -157,50 +159,58 @@ mod tests {
         Keyring::from_text(&format!("{byte:02x}").repeat(32)).expect("a key")
     }
 
-    fn sealed(message: &[u8]) -> Vec<u8> {
-        let (mut sealer, mut all) = Sealer::begin(&keys(7), "b/f").expect("there is a key");
-        for piece in message.chunks(50_000) {
-            all.extend(sealer.seal(piece));
+    fn encrypt_all(message: &[u8]) -> Vec<u8> {
+        let (mut encryptor, mut output) = Encryptor::start(&keys(7), "b/f").expect("there is a key");
+        for chunk in message.chunks(50_000) {
+            output.extend(encryptor.encrypt(chunk));
         }
-        all.extend(sealer.finish());
-        all
+        output.extend(encryptor.finish());
+        output
     }
 
-    fn opened(keys: Keyring, path: &str, sealed: &[u8]) -> Result<Vec<u8>, DoesNotOpen> {
-        let mut opener = Opener::new(keys, path.into());
-        let mut all = Vec::new();
-        for piece in sealed.chunks(70_001) {
-            all.extend(opener.open(piece)?);
+    fn decrypt_all(keys: Keyring, path: &str, ciphertext: &[u8]) -> Result<Vec<u8>, DecryptError> {
+        let mut decryptor = Decryptor::new(keys, path.into());
+        let mut output = Vec::new();
+        for chunk in ciphertext.chunks(70_001) {
+            output.extend(decryptor.decrypt(chunk)?);
         }
-        all.extend(opener.finish()?);
-        Ok(all)
+        output.extend(decryptor.finish()?);
+        Ok(output)
     }
 
     #[test]
-    fn a_file_of_any_length_reads_back_and_is_not_in_the_clear() {
-        for length in [0, 1, PIECE - 1, PIECE, PIECE + 1, 3 * PIECE, 3 * PIECE + 7] {
+    fn any_length_round_trips_without_leaking_plaintext() {
+        for length in [0, 1, CHUNK_BYTES - 1, CHUNK_BYTES, CHUNK_BYTES + 1, 3 * CHUNK_BYTES, 3 * CHUNK_BYTES + 7] {
             let message = vec![b'a'; length];
-            let sealed = sealed(&message);
-            assert_eq!(opened(keys(7), "b/f", &sealed), Ok(message), "{length}");
-            assert!(!sealed.windows(8).any(|part| part == b"aaaaaaaa"), "{length}");
+            let ciphertext = encrypt_all(&message);
+            assert_eq!(decrypt_all(keys(7), "b/f", &ciphertext), Ok(message), "{length}");
+            assert!(!ciphertext.windows(8).any(|part| part == b"aaaaaaaa"), "{length}");
         }
     }
 
     #[test]
-    fn what_was_changed_moved_cut_off_or_sealed_otherwise_does_not_open() {
-        let whole = sealed(&vec![b'a'; 3 * PIECE]);
-        let piece = |at: usize| HEAD + at * (PIECE + TAG)..HEAD + (at + 1) * (PIECE + TAG);
-        let mut flipped = whole.clone();
-        flipped[HEAD + 9] ^= 1;
-        let moved = [&whole[..HEAD], &whole[piece(1)], &whole[piece(0)], &whole[piece(2)]].concat();
-        let without = [&whole[..HEAD], &whole[piece(0)], &whole[piece(2)]].concat();
-        let doubled = [&whole[..], &whole[piece(2)]].concat();
-        for other in
-            [&flipped, &moved, &without, &doubled, &whole[..piece(1).end].to_vec(), &whole[..HEAD].to_vec(), &vec![]]
-        {
-            assert_eq!(opened(keys(7), "b/f", other), Err(DoesNotOpen), "{} bytes", other.len());
+    fn tampering_or_wrong_key_fails_decryption() {
+        let intact = encrypt_all(&vec![b'a'; 3 * CHUNK_BYTES]);
+        let chunk = |index: usize| {
+            HEADER_BYTES + index * (CHUNK_BYTES + TAG_BYTES)..HEADER_BYTES + (index + 1) * (CHUNK_BYTES + TAG_BYTES)
+        };
+        let mut flipped = intact.clone();
+        flipped[HEADER_BYTES + 9] ^= 1;
+        let reordered = [&intact[..HEADER_BYTES], &intact[chunk(1)], &intact[chunk(0)], &intact[chunk(2)]].concat();
+        let missing_chunk = [&intact[..HEADER_BYTES], &intact[chunk(0)], &intact[chunk(2)]].concat();
+        let duplicated = [&intact[..], &intact[chunk(2)]].concat();
+        for tampered in [
+            &flipped,
+            &reordered,
+            &missing_chunk,
+            &duplicated,
+            &intact[..chunk(1).end].to_vec(),
+            &intact[..HEADER_BYTES].to_vec(),
+            &vec![],
+        ] {
+            assert_eq!(decrypt_all(keys(7), "b/f", tampered), Err(DecryptError), "{} bytes", tampered.len());
         }
-        assert_eq!(opened(keys(8), "b/f", &whole), Err(DoesNotOpen));
-        assert_eq!(opened(keys(7), "b/g", &whole), Err(DoesNotOpen), "in another file's place");
+        assert_eq!(decrypt_all(keys(8), "b/f", &intact), Err(DecryptError));
+        assert_eq!(decrypt_all(keys(7), "b/g", &intact), Err(DecryptError), "different path");
     }
 }

@@ -8,91 +8,92 @@ use opendal_http_transport_reqwest::ReqwestTransport;
 
 use crate::{Location, RateLimit, SourceError, SyncOptions, client};
 
-/// Where buckets are if nobody says.
-const REGION: &str = "us-east-1";
+/// Used if neither the settings nor the environment specify a region.
+const DEFAULT_REGION: &str = "us-east-1";
 
-/// HTTP with so many requests a second.
-struct Paced {
+struct RateLimitedTransport {
     inner: ReqwestTransport,
     limit: RateLimit,
 }
 
-// === impl HttpTransport for Paced ===
+// === impl HttpTransport for RateLimitedTransport ===
 
-impl HttpTransport for Paced {
+impl HttpTransport for RateLimitedTransport {
     async fn fetch(&self, request: Request<Buffer>) -> DalResult<Response<HttpBody>> {
         self.limit.wait().await;
         self.inner.fetch(request).await
     }
 }
 
-/// The bucket of an `s3://` URL, with paths under the URL's own. The key is `access key id:secret access key`; without one
-/// the environment has them.
+/// Opens the bucket of an `s3://` URL, rooted at the URL's path. `key` is `ACCESS_KEY_ID:SECRET_ACCESS_KEY`; without
+/// it, credentials come from the environment.
 pub fn bucket(
-    place: &Location,
+    location: &Location,
     key: Option<&str>,
     options: &SyncOptions,
     limit: &RateLimit,
 ) -> Result<Operator, SourceError> {
-    open(opendal::services::S3::default(), place, key, options, limit)
+    open(opendal::services::S3::default(), location, key, options, limit)
 }
 
-/// The same with the environment's keys, for a bucket that may have Object Lock: that takes no upload without a checksum.
-pub fn lockable_bucket(place: &Location, options: &SyncOptions) -> Result<Operator, SourceError> {
+/// Like [`bucket`] with the environment's credentials, but sends checksums: a bucket with Object Lock rejects uploads
+/// without one.
+pub fn lockable_bucket(location: &Location, options: &SyncOptions) -> Result<Operator, SourceError> {
     let builder = opendal::services::S3::default().checksum_algorithm("crc32c");
-    open(builder, place, None, options, &RateLimit::new(u16::MAX))
+    open(builder, location, None, options, &RateLimit::new(u16::MAX))
 }
 
 fn open(
     builder: opendal::services::S3,
-    place: &Location,
+    location: &Location,
     key: Option<&str>,
     options: &SyncOptions,
     limit: &RateLimit,
 ) -> Result<Operator, SourceError> {
-    let bucket = place.url().host_str().unwrap_or_default();
-    let mut builder = builder.bucket(bucket).root(&place.path());
+    let bucket = location.url().host_str().unwrap_or_default();
+    let mut builder = builder.bucket(bucket).root(&location.path());
     if !options.s3_endpoint.is_empty() {
         builder = builder.endpoint(&options.s3_endpoint);
     }
-    let in_environment = ["AWS_REGION", "AWS_DEFAULT_REGION"].iter().any(|name| std::env::var_os(name).is_some());
+    let env_has_region = ["AWS_REGION", "AWS_DEFAULT_REGION"].iter().any(|name| std::env::var_os(name).is_some());
     if !options.s3_region.is_empty() {
         builder = builder.region(&options.s3_region);
-    } else if !in_environment {
-        builder = builder.region(REGION);
+    } else if !env_has_region {
+        builder = builder.region(DEFAULT_REGION);
     }
     if let Some(key) = key {
         let (id, secret) = key
             .split_once(':')
-            .ok_or_else(|| SourceError::never("the key must have the form ACCESS_KEY_ID:SECRET_ACCESS_KEY"))?;
+            .ok_or_else(|| SourceError::permanent("the key must have the form ACCESS_KEY_ID:SECRET_ACCESS_KEY"))?;
         builder = builder.access_key_id(id).secret_access_key(secret).disable_config_load().disable_ec2_metadata();
     }
-    let transport = Paced { inner: ReqwestTransport::new(client(options)?), limit: limit.clone() };
+    let transport = RateLimitedTransport { inner: ReqwestTransport::new(client(options)?), limit: limit.clone() };
     let context = OperationContext::new().with_http_transport(HttpTransporter::new(transport));
-    let bucket = Operator::new(builder).map_err(|why| bucket_error(&why, "cannot create the object storage client"))?;
+    let bucket =
+        Operator::new(builder).map_err(|error| bucket_error(&error, "cannot create the object storage client"))?;
     Ok(bucket.with_context(context))
 }
 
-/// What went wrong, in words of our own: OpenDAL's name URLs and requests.
-pub fn bucket_error(error: &opendal::Error, doing: &str) -> SourceError {
-    let never = |what: &str| SourceError::never(format!("{doing}: {what}"));
-    let later = |what: &str| SourceError::later(format!("{doing}: {what}"));
+/// Converts an OpenDAL error. Its own message is not used, because it contains URLs and requests.
+pub fn bucket_error(error: &opendal::Error, context: &str) -> SourceError {
+    let permanent = |message: &str| SourceError::permanent(format!("{context}: {message}"));
+    let transient = |message: &str| SourceError::transient(format!("{context}: {message}"));
     match error.kind() {
-        ErrorKind::NotFound => never("bucket or file not found"),
-        ErrorKind::PermissionDenied => never("access denied; the key is wrong or missing"),
-        ErrorKind::ConfigInvalid => never("invalid bucket, endpoint, region or key"),
-        ErrorKind::RateLimited => later("rate limited by the server"),
-        ErrorKind::ConditionNotMatch => later("the file changed after it was listed"),
-        ErrorKind::Unexpected if error.is_temporary() => later("connection lost or server unavailable"),
-        ErrorKind::Unexpected => later("unexpected response; check that the endpoint is object storage"),
-        kind => never(&format!("object storage error: {kind}")),
+        ErrorKind::NotFound => permanent("bucket or file not found"),
+        ErrorKind::PermissionDenied => permanent("access denied; the key is wrong or missing"),
+        ErrorKind::ConfigInvalid => permanent("invalid bucket, endpoint, region or key"),
+        ErrorKind::RateLimited => transient("rate limited by the server"),
+        ErrorKind::ConditionNotMatch => transient("the file changed after it was listed"),
+        ErrorKind::Unexpected if error.is_temporary() => transient("connection lost or server unavailable"),
+        ErrorKind::Unexpected => transient("unexpected response; check that the endpoint is object storage"),
+        kind => permanent(&format!("object storage error: {kind}")),
     }
 }
 
-/// The same for a place that is written to, and is not tried again.
-pub fn object_storage_cause(why: &opendal::Error) -> String {
-    let io = std::error::Error::source(why).and_then(|source| source.downcast_ref::<std::io::Error>());
-    match (why.kind(), io) {
+/// Like [`bucket_error`], but returns only a message: for write destinations, where the operation is not retried.
+pub fn object_storage_cause(error: &opendal::Error) -> String {
+    let io = std::error::Error::source(error).and_then(|source| source.downcast_ref::<std::io::Error>());
+    match (error.kind(), io) {
         (ErrorKind::NotFound, _) => "bucket, directory or file not found".into(),
         (ErrorKind::PermissionDenied, _) => "access denied; check the router's credentials and permissions".into(),
         (ErrorKind::ConfigInvalid, _) => "invalid bucket, endpoint, region or key".into(),

@@ -1,43 +1,43 @@
-//! Why a source did not give what was asked for. Says what is wrong, never a key, a user's name or a query.
+//! Errors from remote sources. Messages never contain a credential, a username or a query string.
 
 use std::time::Duration;
 
-/// Why a source did not give what was asked for.
+/// A failed request to a remote source.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{what}")]
+#[error("{message}")]
 pub struct SourceError {
-    /// What is wrong.
-    pub what: String,
-    /// Whether to try again.
-    pub again: Again,
+    /// A description of the failure.
+    pub message: String,
+    /// Whether and when to retry.
+    pub retry: RetryHint,
 }
 
-/// Whether to try again.
+/// Whether and when to retry a failed request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Again {
-    /// It will be wrong again.
+pub enum RetryHint {
+    /// The failure is permanent.
     Never,
-    /// After a pause.
+    /// Retry after a backoff.
     Later,
-    /// After the time that the source asked for.
+    /// Retry after the delay that the source requested.
     After(Duration),
 }
 
 // === impl SourceError ===
 
 impl SourceError {
-    /// What will be wrong again.
-    pub fn never(what: impl Into<String>) -> Self {
-        Self { what: what.into(), again: Again::Never }
+    /// An error that a retry cannot fix.
+    pub fn permanent(message: impl Into<String>) -> Self {
+        Self { message: message.into(), retry: RetryHint::Never }
     }
 
-    /// What may go well after a pause.
-    pub fn later(what: impl Into<String>) -> Self {
-        Self { what: what.into(), again: Again::Later }
+    /// An error that may go away after a backoff.
+    pub fn transient(message: impl Into<String>) -> Self {
+        Self { message: message.into(), retry: RetryHint::Later }
     }
 
-    /// What went wrong, with what was being done.
-    pub fn while_doing(self, doing: &str) -> Self {
-        Self { what: format!("{doing}: {}", self.what), again: self.again }
+    /// Prefixes the message with the operation that failed.
+    pub fn with_operation(self, operation: &str) -> Self {
+        Self { message: format!("{operation}: {}", self.message), retry: self.retry }
     }
 }

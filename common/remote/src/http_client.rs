@@ -5,12 +5,11 @@ use reqwest::redirect::Policy;
 
 use crate::{SourceError, SyncOptions};
 
-/// Redirects that are followed.
 const MAX_REDIRECTS: usize = 5;
 
-/// A client that bounds connecting, silence and redirects, and never goes from HTTPS to HTTP.
+/// Builds a client with connect and read timeouts and a redirect limit. It never follows a redirect from HTTPS to HTTP.
 pub fn client(options: &SyncOptions) -> Result<Client, SourceError> {
-    // One TLS library for the process; a second installation is the same one.
+    // The crypto provider is process-wide. An error only means that the same one is already installed.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let redirects = Policy::custom(|attempt| {
         let from_https = attempt.previous().last().is_some_and(|url| url.scheme() == "https");
@@ -29,10 +28,10 @@ pub fn client(options: &SyncOptions) -> Result<Client, SourceError> {
         .connect_timeout(options.connect())
         .read_timeout(options.idle())
         .build()
-        .map_err(|why| SourceError::never(format!("cannot create the HTTP client: {}", http_cause(why))))
+        .map_err(|error| SourceError::permanent(format!("cannot create the HTTP client: {}", http_cause(error))))
 }
 
-/// The innermost cause in words.
+/// The message of the root cause, without the URL.
 pub fn http_cause(error: reqwest::Error) -> String {
     let error = error.without_url();
     let mut cause: &dyn std::error::Error = &error;

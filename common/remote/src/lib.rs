@@ -11,11 +11,11 @@ mod options;
 mod rate_limit;
 
 pub use self::bucket::{bucket, bucket_error, lockable_bucket, object_storage_cause};
-pub use self::error::{Again, SourceError};
+pub use self::error::{RetryHint, SourceError};
 pub use self::http_client::{client, http_cause};
-pub use self::location::{BadLocation, Location};
+pub use self::location::{Location, LocationError};
 pub use self::options::SyncOptions;
 pub use self::rate_limit::RateLimit;
 
-/// What is said of a place that callers may not name.
+/// The error message for a location outside the `sync.places` allowlist.
 pub const NOT_ALLOWED: &str = "this location is not allowed by the router's settings: add it to sync.places";

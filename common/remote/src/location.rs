@@ -1,38 +1,37 @@
-//! URLs of sources: parsed once, and shown without user, key and query.
+//! URLs of sources and storage: parsed once, and displayed without the username, credentials or query string.
 
 use std::fmt;
 
 use reqwest::Url;
 
-/// Longest URL of a source, bytes.
-const MAX_URL: usize = 2_048;
+const MAX_URL_BYTES: usize = 2_048;
 
-/// Where lists come from.
+/// The validated URL of a list source or a storage location.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Location {
     text: String,
     url: Url,
 }
 
-/// A text that names no source.
+/// Why a string is not a valid [`Location`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadLocation {
+pub enum LocationError {
     /// Too long.
-    #[error("the URL must be at most {MAX_URL} bytes")]
+    #[error("the URL must be at most {MAX_URL_BYTES} bytes")]
     TooLong,
     /// Not a URL.
     #[error("expected a URL, such as file:///path/to/directory or s3://bucket/prefix")]
     NotAUrl,
-    /// Of another kind.
+    /// The scheme is not supported.
     #[error("the URL must start with file://, http://, https://, s3:// or sftp://")]
     Scheme,
-    /// No folder on this machine.
+    /// A `file://` URL without an absolute local path.
     #[error("a file:// URL needs an absolute path, such as file:///var/lists")]
-    NoFolder,
+    NotLocalPath,
     /// No host or bucket.
     #[error("the URL has no host or bucket")]
     NoHost,
-    /// A password or key where everybody can read it.
+    /// The URL contains a password, which anyone could then read.
     #[error("the URL must not contain a password; set it as the registry's key, which is stored encrypted")]
     Password,
 }
@@ -40,28 +39,28 @@ pub enum BadLocation {
 // === impl Location ===
 
 impl Location {
-    /// Reads a URL.
-    pub fn parse(text: &str) -> Result<Self, BadLocation> {
-        if text.len() > MAX_URL {
-            return Err(BadLocation::TooLong);
+    /// Parses and validates a URL.
+    pub fn parse(text: &str) -> Result<Self, LocationError> {
+        if text.len() > MAX_URL_BYTES {
+            return Err(LocationError::TooLong);
         }
-        let url = Url::parse(text).map_err(|_| BadLocation::NotAUrl)?;
+        let url = Url::parse(text).map_err(|_| LocationError::NotAUrl)?;
         match url.scheme() {
-            "file" if url.to_file_path().is_err() => return Err(BadLocation::NoFolder),
+            "file" if url.to_file_path().is_err() => return Err(LocationError::NotLocalPath),
             "file" => {}
             "http" | "https" | "s3" | "sftp" if url.host_str().is_none_or(str::is_empty) => {
-                return Err(BadLocation::NoHost);
+                return Err(LocationError::NoHost);
             }
             "http" | "https" | "s3" | "sftp" => {}
-            _ => return Err(BadLocation::Scheme),
+            _ => return Err(LocationError::Scheme),
         }
         if url.password().is_some() {
-            return Err(BadLocation::Password);
+            return Err(LocationError::Password);
         }
         Ok(Self { text: text.into(), url })
     }
 
-    /// The URL itself: it may hold what is not for everybody.
+    /// The full URL, which may contain secrets.
     pub fn url(&self) -> &Url {
         &self.url
     }
@@ -71,35 +70,38 @@ impl Location {
         &self.text
     }
 
-    /// The path with its escapes undone.
+    /// The percent-decoded path.
     pub fn path(&self) -> String {
         let bytes = self.url.path().as_bytes();
         let mut path = Vec::with_capacity(bytes.len());
-        let mut at = 0;
-        while let Some(byte) = bytes.get(at) {
-            let escaped = bytes.get(at + 1..at + 3).and_then(|digits| std::str::from_utf8(digits).ok());
+        let mut offset = 0;
+        while let Some(byte) = bytes.get(offset) {
+            let escaped = bytes.get(offset + 1..offset + 3).and_then(|digits| std::str::from_utf8(digits).ok());
             let escaped = escaped.filter(|_| *byte == b'%').and_then(|digits| u8::from_str_radix(digits, 16).ok());
             path.push(escaped.unwrap_or(*byte));
-            at += if escaped.is_some() { 3 } else { 1 };
+            offset += if escaped.is_some() { 3 } else { 1 };
         }
         String::from_utf8_lossy(&path).into_owned()
     }
 
-    /// Whether it is one of these places or below one of them: of the same kind, host and user, and no way up.
-    pub fn is_below(&self, places: &[String]) -> bool {
-        let of =
-            |place: &Location| place.path().split('/').filter(|name| !name.is_empty()).map(str::to_owned).collect();
-        let own: Vec<String> = of(self);
-        let leaves = own.iter().any(|name| name == ".." || name == ".");
-        let at = |place: &Location| {
-            let url = &place.url;
+    /// Whether this location is one of `roots` or below one: the scheme, user, host and port match, and the path has no
+    /// `.` or `..` segment.
+    pub fn is_below(&self, roots: &[String]) -> bool {
+        let segments = |location: &Location| {
+            location.path().split('/').filter(|name| !name.is_empty()).map(str::to_owned).collect()
+        };
+        let own_segments: Vec<String> = segments(self);
+        let has_dot_segment = own_segments.iter().any(|name| name == ".." || name == ".");
+        let origin = |location: &Location| {
+            let url = &location.url;
             (url.scheme().to_owned(), url.username().to_owned(), url.host_str().map(str::to_owned), url.port())
         };
-        let holds = |place: Location| at(&place) == at(self) && own.starts_with(&of(&place));
-        !leaves && places.iter().any(|place| Location::parse(place).is_ok_and(holds))
+        let contains_self =
+            |location: Location| origin(&location) == origin(self) && own_segments.starts_with(&segments(&location));
+        !has_dot_segment && roots.iter().any(|location| Location::parse(location).is_ok_and(contains_self))
     }
 
-    /// What kind of source it is.
+    /// The URL scheme, which determines the type of source.
     pub fn scheme(&self) -> &str {
         self.url.scheme()
     }
@@ -126,22 +128,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_is_shown_without_user_and_query() {
-        let place = Location::parse("https://me@lists.example:8443/a/b.zip?token=secret#x").expect("a place");
-        assert_eq!(place.to_string(), "https://lists.example:8443/a/b.zip");
-        assert_eq!(format!("{place:?}"), place.to_string());
+    fn display_omits_user_and_query() {
+        let location =
+            Location::parse("https://me@lists.example:8443/a/b.zip?token=secret#x").expect("a valid location");
+        assert_eq!(location.to_string(), "https://lists.example:8443/a/b.zip");
+        assert_eq!(format!("{location:?}"), location.to_string());
     }
 
     #[test]
-    fn a_path_has_its_escapes_undone() {
-        let place = Location::parse("sftp://h/a%20b/c%C3%A9%").expect("a place");
-        assert_eq!(place.path(), "/a b/cé%");
+    fn path_is_percent_decoded() {
+        let location = Location::parse("sftp://h/a%20b/c%C3%A9%").expect("a valid location");
+        assert_eq!(location.path(), "/a b/cé%");
     }
 
     #[test]
-    fn a_place_is_below_itself_and_its_parents_of_the_same_kind_and_host() {
-        let places = ["file:///var/backups/", "s3://ours/dnc", "https://lists.example:8443/a"].map(str::to_owned);
-        let is_below = |text: &str| Location::parse(text).expect("a place").is_below(&places);
+    fn is_below_requires_same_origin_and_path_prefix() {
+        let roots = ["file:///var/backups/", "s3://ours/dnc", "https://lists.example:8443/a"].map(str::to_owned);
+        let is_below = |text: &str| Location::parse(text).expect("a valid location").is_below(&roots);
         for inside in [
             "file:///var/backups",
             "file:///var/backups/2026/x",
@@ -166,24 +169,24 @@ mod tests {
         ] {
             assert!(!is_below(outside), "{outside}");
         }
-        assert!(!Location::parse("file:///x").expect("a place").is_below(&[]));
+        assert!(!Location::parse("file:///x").expect("a valid location").is_below(&[]));
     }
 
     #[test]
-    fn every_kind_of_source_reads_and_nothing_else() {
+    fn only_supported_urls_parse() {
         for good in ["file:///lists", "http://h/x", "https://h/{date}.zip", "s3://bucket/a/b", "sftp://u@h:2222/lists"]
         {
             assert_eq!(Location::parse(good).map(|_| ()), Ok(()), "{good}");
         }
-        for (bad, why) in [
-            ("lists", BadLocation::NotAUrl),
-            ("ftp://h/x", BadLocation::Scheme),
-            ("file://host/x", BadLocation::NoFolder),
-            ("s3:///x", BadLocation::NoHost),
-            ("sftp://u:secret@h/x", BadLocation::Password),
+        for (bad, error) in [
+            ("lists", LocationError::NotAUrl),
+            ("ftp://h/x", LocationError::Scheme),
+            ("file://host/x", LocationError::NotLocalPath),
+            ("s3:///x", LocationError::NoHost),
+            ("sftp://u:secret@h/x", LocationError::Password),
         ] {
-            assert_eq!(Location::parse(bad), Err(why), "{bad}");
+            assert_eq!(Location::parse(bad), Err(error), "{bad}");
         }
-        assert_eq!(Location::parse(&format!("http://h/{}", "x".repeat(MAX_URL))), Err(BadLocation::TooLong));
+        assert_eq!(Location::parse(&format!("http://h/{}", "x".repeat(MAX_URL_BYTES))), Err(LocationError::TooLong));
     }
 }

@@ -1,4 +1,4 @@
-//! What can be set about syncs, and every limit that they keep.
+//! The router's `[sync]` settings: limits on list syncs and access to remote sources.
 
 use std::time::Duration;
 
@@ -10,40 +10,40 @@ use crate::Location;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct SyncOptions {
-    /// Whether this router syncs registries by their schedules. Syncs on request it runs in any case.
+    /// Whether this router runs scheduled syncs. It always runs syncs on request.
     pub by_schedule: bool,
-    /// Most syncs at a time on this router.
+    /// Maximum number of concurrent syncs on this router.
     pub max_at_once: usize,
-    /// How long one sync may take in all, seconds.
+    /// Total time limit for one sync, in seconds.
     pub limit_s: u64,
-    /// How long a file in a watched folder must have been left alone before it is taken, seconds.
+    /// How long a file in a watched directory must be unmodified before it is imported, in seconds.
     pub settle_s: u64,
-    /// How long a connection may take to open, milliseconds.
+    /// Connect timeout, in milliseconds.
     pub connect_ms: u64,
-    /// How long a source may be silent, milliseconds.
+    /// How long a source may send no data, in milliseconds.
     pub idle_ms: u64,
-    /// How often one file, or one listing, is tried.
+    /// Maximum number of attempts for each file or directory listing.
     pub attempts: u32,
-    /// The first pause between two tries, milliseconds; it doubles with each.
+    /// Delay before the first retry, in milliseconds. It doubles with each retry.
     pub pause_ms: u64,
-    /// The longest pause between two tries, milliseconds.
+    /// Maximum delay between attempts, in milliseconds.
     pub max_pause_ms: u64,
-    /// The longest time that a source may ask to be left alone for within a sync, seconds.
+    /// The longest `Retry-After` delay that a source may request during a sync, in seconds.
     pub max_retry_after_s: u64,
-    /// After how long a sync by schedule that failed is tried again, if it is not due before, seconds.
+    /// Delay before a failed scheduled sync is retried, unless it is due earlier, in seconds.
     pub retry_s: u64,
-    /// Time for one number to be looked up where a list comes from, milliseconds.
+    /// Timeout for looking up one number at a list's source, in milliseconds.
     pub lookup_ms: u64,
-    /// Where object storage is, as a URL; empty for what the environment says, else Amazon's.
+    /// URL of the object storage endpoint. If empty, it comes from the environment and defaults to Amazon S3.
     pub s3_endpoint: String,
-    /// Region of object storage; empty for what the environment says.
+    /// Object storage region. If empty, it comes from the environment.
     pub s3_region: String,
-    /// URLs of the places that callers may name, with all that is below them: of lists and of backups. Any place that the
-    /// router can reach, if there are none.
+    /// Allowlist of the URLs that clients may use for lists and backups, including everything below them. If empty, any
+    /// location that the router can reach is allowed.
     pub places: Vec<String>,
-    /// File with the private key for SFTP, in OpenSSH's form; empty if registries have passwords.
+    /// File with the SFTP private key, in OpenSSH format. Leave empty if registries use passwords.
     pub sftp_key_file: String,
-    /// File with the keys of known SFTP servers, in OpenSSH's form; empty for the user's own.
+    /// SFTP known hosts file, in OpenSSH format. If empty, the user's own file is used.
     pub sftp_known_hosts: String,
 }
 
@@ -74,17 +74,17 @@ impl Default for SyncOptions {
 }
 
 impl SyncOptions {
-    /// Whether callers may name a place.
-    pub fn allows(&self, place: &Location) -> bool {
-        self.places.is_empty() || place.is_below(&self.places)
+    /// Whether the `places` allowlist lets clients use this location.
+    pub fn allows(&self, location: &Location) -> bool {
+        self.places.is_empty() || location.is_below(&self.places)
     }
 
-    /// The first of the places that is none.
+    /// The first entry of `places` that is not a valid location.
     pub fn bad_place(&self) -> Option<&str> {
-        self.places.iter().map(String::as_str).find(|place| Location::parse(place).is_err())
+        self.places.iter().map(String::as_str).find(|location| Location::parse(location).is_err())
     }
 
-    /// Each limit with the most that it may be; none of them may be zero.
+    /// The name, value and maximum of each limit. No value may be 0.
     pub fn bounds(&self) -> [(&'static str, u64, u64); 10] {
         [
             ("sync.max_at_once", self.max_at_once as u64, 16),
@@ -96,27 +96,27 @@ impl SyncOptions {
             ("sync.max_pause_ms", self.max_pause_ms, 3_600_000),
             ("sync.max_retry_after_s", self.max_retry_after_s, 24 * 3_600),
             ("sync.retry_s", self.retry_s, 31 * 24 * 3_600),
-            // Below the time that a request over REST may take.
+            // Must stay below the timeout of a REST request.
             ("sync.lookup_ms", self.lookup_ms, 10_000),
         ]
     }
 
-    /// Time for a connection to open.
+    /// The timeout for opening a connection.
     pub fn connect(&self) -> Duration {
         Duration::from_millis(self.connect_ms)
     }
 
-    /// Time for a source to be silent.
+    /// How long a source may send no data.
     pub fn idle(&self) -> Duration {
         Duration::from_millis(self.idle_ms)
     }
 
-    /// Time for one number to be looked up.
+    /// The timeout for looking up one number at a list's source.
     pub fn lookup(&self) -> Duration {
         Duration::from_millis(self.lookup_ms)
     }
 
-    /// The longest time that a source may ask to be left alone for.
+    /// The longest `Retry-After` delay that a source may request.
     pub fn max_retry_after(&self) -> Duration {
         Duration::from_secs(self.max_retry_after_s)
     }

@@ -6,52 +6,52 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 
-/// Lets so many requests through a second, evenly. Clones share it.
+/// Spaces requests evenly at a fixed rate. Clones share the limit.
 #[derive(Clone)]
 pub struct RateLimit {
     per_second: u16,
-    next: Arc<Mutex<Option<Instant>>>,
+    next_slot: Arc<Mutex<Option<Instant>>>,
 }
 
 // === impl RateLimit ===
 
 impl RateLimit {
-    /// So many requests a second; one at least.
+    /// Creates a limit of `per_second` requests per second, at least 1.
     pub fn new(per_second: u16) -> Self {
-        Self { per_second: per_second.max(1), next: Arc::default() }
+        Self { per_second: per_second.max(1), next_slot: Arc::default() }
     }
 
-    /// How many requests it lets through a second.
+    /// The allowed number of requests per second.
     pub fn per_second(&self) -> u16 {
         self.per_second
     }
 
-    /// Waits for the right to make a request.
+    /// Waits until the next request may be sent.
     pub async fn wait(&self) {
-        let at = self.take(Instant::now(), None);
-        sleep_until(at.expect("there is always a time without a deadline")).await;
+        let slot = self.reserve(Instant::now(), None);
+        sleep_until(slot.expect("reserving without a deadline cannot fail")).await;
     }
 
-    /// Waits for the right to make a request, or says at once that there is none before the deadline.
+    /// Like [`Self::wait`], but returns `false` immediately if no slot is free before the deadline.
     pub async fn wait_until(&self, deadline: Instant) -> bool {
-        match self.take(Instant::now(), Some(deadline)) {
-            Some(at) => {
-                sleep_until(at).await;
+        match self.reserve(Instant::now(), Some(deadline)) {
+            Some(slot) => {
+                sleep_until(slot).await;
                 true
             }
             None => false,
         }
     }
 
-    /// The next time that is free.
-    fn take(&self, now: Instant, deadline: Option<Instant>) -> Option<Instant> {
-        let mut next = self.next.lock();
-        let at = next.map_or(now, |next| next.max(now));
-        if deadline.is_some_and(|deadline| at >= deadline) {
+    /// Reserves the next free time slot. Returns `None` if it is not before the deadline.
+    fn reserve(&self, now: Instant, deadline: Option<Instant>) -> Option<Instant> {
+        let mut next = self.next_slot.lock();
+        let slot = next.map_or(now, |next| next.max(now));
+        if deadline.is_some_and(|deadline| slot >= deadline) {
             return None;
         }
-        *next = Some(at + Duration::from_secs(1) / u32::from(self.per_second));
-        Some(at)
+        *next = Some(slot + Duration::from_secs(1) / u32::from(self.per_second));
+        Some(slot)
     }
 }
 
@@ -62,11 +62,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn requests_are_spread_over_the_second() {
         let limit = RateLimit::new(4);
-        let begin = Instant::now();
+        let start = Instant::now();
         for _ in 0..5 {
             limit.clone().wait().await;
         }
-        assert_eq!(begin.elapsed(), Duration::from_secs(1));
+        assert_eq!(start.elapsed(), Duration::from_secs(1));
         assert!(!limit.wait_until(Instant::now() + Duration::from_millis(249)).await);
         assert!(limit.wait_until(Instant::now() + Duration::from_millis(251)).await);
     }

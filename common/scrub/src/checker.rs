@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use dnc_core::failure::Kind;
+use dnc_core::failure::FailureKind;
 use dnc_proto::v1::{self, PackedVerdict};
 use dnc_retry::RetryPolicy;
 use futures::future::BoxFuture;
@@ -12,12 +12,12 @@ use tokio::time::{Instant, sleep};
 use crate::decision::{Outcome, Verdict};
 
 const RETRY: RetryPolicy = RetryPolicy::jittered(Duration::from_millis(100), Duration::from_secs(2));
-/// How long no request may succeed before the scrub fails.
-const ERROR_PATIENCE: Duration = Duration::from_secs(120);
+/// The scrub fails if no request succeeds for this long.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long a shard may be unavailable before its numbers count as UNKNOWN.
-const SHARD_PATIENCE: Duration = Duration::from_secs(30);
+const SHARD_OUTAGE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A way to the check pipeline. It records every number in the audit log under the scrub's ID.
+/// A client of the check pipeline. It records every number in the audit log under the scrub's ID.
 pub trait Checker: Send + Sync {
     /// One attempt to check these E.164 numbers.
     fn check(&self, numbers: Vec<u64>) -> BoxFuture<'_, Result<v1::PackedCheckResponse, CheckError>>;
@@ -28,7 +28,7 @@ pub trait Checker: Send + Sync {
 #[error("{message}")]
 pub struct CheckError {
     /// `Unavailable` and `Exhausted` are retried.
-    pub kind: Kind,
+    pub kind: FailureKind,
     /// The router's message.
     pub message: String,
     /// The delay that the router requested.
@@ -51,11 +51,11 @@ pub struct Outcomes {
 /// A checker with the retry state that all batches of a scrub share.
 pub struct RetryingChecker {
     checker: Arc<dyn Checker>,
-    state: Mutex<State>,
+    state: Mutex<RetryState>,
 }
 
 #[derive(Clone, Copy)]
-struct State {
+struct RetryState {
     last_success: Instant,
     /// When the current outage of a shard was first seen. It is waited for once, not once per batch.
     outage_since: Option<Instant>,
@@ -63,21 +63,21 @@ struct State {
 
 impl RetryingChecker {
     pub fn new(checker: Arc<dyn Checker>) -> Self {
-        Self { checker, state: Mutex::new(State { last_success: Instant::now(), outage_since: None }) }
+        Self { checker, state: Mutex::new(RetryState { last_success: Instant::now(), outage_since: None }) }
     }
 
     pub async fn check(&self, numbers: Vec<u64>) -> Result<Outcomes, CheckError> {
         let mut outcomes =
             Outcomes { index: vec![0; numbers.len()], hours_index: vec![None; numbers.len()], ..Outcomes::default() };
-        let (mut open, mut backoff) = (Vec::from_iter(0..numbers.len()), RETRY.backoff());
-        while !open.is_empty() {
-            outcomes.add(&open, self.request(open.iter().map(|at| numbers[*at]).collect()).await?)?;
-            open.retain(|at| outcomes.distinct[outcomes.index[*at]].is_unavailable());
+        let (mut pending, mut backoff) = (Vec::from_iter(0..numbers.len()), RETRY.backoff());
+        while !pending.is_empty() {
+            outcomes.add(&pending, self.request(pending.iter().map(|i| numbers[*i]).collect()).await?)?;
+            pending.retain(|i| outcomes.distinct[outcomes.index[*i]].is_unavailable());
             let since = self.update(|state| {
-                state.outage_since = (!open.is_empty()).then(|| state.outage_since.unwrap_or_else(Instant::now));
+                state.outage_since = (!pending.is_empty()).then(|| state.outage_since.unwrap_or_else(Instant::now));
             });
             match since.outage_since {
-                Some(since) if since.elapsed() < SHARD_PATIENCE => sleep(backoff.next_delay()).await,
+                Some(since) if since.elapsed() < SHARD_OUTAGE_TIMEOUT => sleep(backoff.next_delay()).await,
                 _ => break,
             }
         }
@@ -95,14 +95,14 @@ impl RetryingChecker {
                 Err(error) => error,
             };
             let waited = self.update(|_| {}).last_success.max(started).elapsed();
-            if !matches!(error.kind, Kind::Unavailable | Kind::Exhausted) || waited > ERROR_PATIENCE {
+            if !matches!(error.kind, FailureKind::Unavailable | FailureKind::Exhausted) || waited > RETRY_TIMEOUT {
                 return Err(error);
             }
-            sleep(backoff.next_delay().max(error.retry_after.unwrap_or_default()).min(ERROR_PATIENCE)).await;
+            sleep(backoff.next_delay().max(error.retry_after.unwrap_or_default()).min(RETRY_TIMEOUT)).await;
         }
     }
 
-    fn update(&self, change: impl FnOnce(&mut State)) -> State {
+    fn update(&self, change: impl FnOnce(&mut RetryState)) -> RetryState {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         change(&mut state);
         *state
@@ -114,18 +114,18 @@ impl Outcomes {
     fn add(&mut self, positions: &[usize], response: v1::PackedCheckResponse) -> Result<(), CheckError> {
         let incomplete = || {
             let message = "the router's response does not have a result for every number".into();
-            CheckError { kind: Kind::Internal, message, retry_after: None }
+            CheckError { kind: FailureKind::Internal, message, retry_after: None }
         };
         if response.verdicts.len() != positions.len() {
             return Err(incomplete());
         }
         let first = self.distinct.len();
-        self.distinct.extend(response.answers.iter().cloned().map(Outcome::of));
-        for (at, position) in positions.iter().enumerate() {
-            self.index[*position] = match response.answer_index(at) {
+        self.distinct.extend(response.answers.iter().cloned().map(Outcome::new));
+        for (i, position) in positions.iter().enumerate() {
+            self.index[*position] = match response.answer_index(i) {
                 Some(index) => first + index,
-                None if i32::from(response.verdicts[at]) == PackedVerdict::Invalid as i32 => {
-                    let error = response.result(at).and_then(|result| result.error).ok_or_else(incomplete)?;
+                None if i32::from(response.verdicts[i]) == PackedVerdict::Invalid as i32 => {
+                    let error = response.result(i).and_then(|result| result.error).ok_or_else(incomplete)?;
                     self.distinct.push(Outcome::without_check(Verdict::Invalid, error.message));
                     self.distinct.len() - 1
                 }
@@ -151,9 +151,9 @@ mod tests {
     use super::*;
 
     /// Responds to its n-th request with one verdict for all numbers, or with an error.
-    struct Script<F>(AtomicUsize, F);
+    struct ScriptedChecker<F>(AtomicUsize, F);
 
-    impl<F: Fn(usize) -> Result<PackedVerdict, Kind> + Send + Sync> Checker for Script<F> {
+    impl<F: Fn(usize) -> Result<PackedVerdict, FailureKind> + Send + Sync> Checker for ScriptedChecker<F> {
         fn check(&self, numbers: Vec<u64>) -> BoxFuture<'_, Result<v1::PackedCheckResponse, CheckError>> {
             let response = self.1(self.0.fetch_add(1, Ordering::Relaxed)).map(|verdict| v1::PackedCheckResponse {
                 verdicts: vec![verdict as u8; numbers.len().min(3)],
@@ -165,18 +165,20 @@ mod tests {
         }
     }
 
-    fn checker(script: impl Fn(usize) -> Result<PackedVerdict, Kind> + Send + Sync + 'static) -> RetryingChecker {
-        RetryingChecker::new(Arc::new(Script(AtomicUsize::new(0), script)))
+    fn checker(
+        script: impl Fn(usize) -> Result<PackedVerdict, FailureKind> + Send + Sync + 'static,
+    ) -> RetryingChecker {
+        RetryingChecker::new(Arc::new(ScriptedChecker(AtomicUsize::new(0), script)))
     }
 
-    async fn verdict(checker: &RetryingChecker) -> Result<Verdict, Kind> {
+    async fn verdict(checker: &RetryingChecker) -> Result<Verdict, FailureKind> {
         let outcomes = checker.check(vec![12_015_550_100]).await.map_err(|error| error.kind)?;
         Ok(outcomes.distinct[outcomes.index[0]].verdict)
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_busy_router_and_a_failover_are_waited_out() {
-        let steps = [Err(Kind::Exhausted), Err(Kind::Unavailable), Ok(PackedVerdict::Unavailable)];
+        let steps = [Err(FailureKind::Exhausted), Err(FailureKind::Unavailable), Ok(PackedVerdict::Unavailable)];
         let checker = checker(move |n| steps.get(n).copied().unwrap_or(Ok(PackedVerdict::Listed)));
         assert_eq!(verdict(&checker).await, Ok(Verdict::Listed));
     }
@@ -187,15 +189,15 @@ mod tests {
         for _ in 0..10 {
             assert_eq!(verdict(&checker).await, Ok(Verdict::Unknown));
         }
-        assert!((SHARD_PATIENCE..2 * SHARD_PATIENCE).contains(&started.elapsed()));
+        assert!((SHARD_OUTAGE_TIMEOUT..2 * SHARD_OUTAGE_TIMEOUT).contains(&started.elapsed()));
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_rejection_fails_immediately_and_an_outage_eventually() {
         let started = Instant::now();
-        assert_eq!(verdict(&checker(|_| Err(Kind::Forbidden))).await, Err(Kind::Forbidden));
+        assert_eq!(verdict(&checker(|_| Err(FailureKind::Forbidden))).await, Err(FailureKind::Forbidden));
         assert_eq!(started.elapsed(), Duration::ZERO);
-        assert_eq!(verdict(&checker(|_| Err(Kind::Unavailable))).await, Err(Kind::Unavailable));
+        assert_eq!(verdict(&checker(|_| Err(FailureKind::Unavailable))).await, Err(FailureKind::Unavailable));
     }
 
     #[tokio::test]

@@ -21,7 +21,7 @@ pub struct Outcome {
     pub verdict: Verdict,
     /// Reason codes separated by spaces, or what is invalid. Empty for a CLEAR that needed no exemption.
     pub reason: String,
-    pub answer: v1::PackedAnswer,
+    pub result: v1::PackedAnswer,
 }
 
 /// A number of a row, or a cell that should have been one.
@@ -86,28 +86,28 @@ impl Verdict {
 }
 
 impl Outcome {
-    pub fn of(answer: v1::PackedAnswer) -> Self {
+    pub fn new(result: v1::PackedAnswer) -> Self {
         let code = |name: &str, prefix| name.trim_start_matches(prefix).to_ascii_lowercase();
-        let (verdict, reason) = match answer.verdict() {
+        let (verdict, reason) = match result.verdict() {
             PackedVerdict::Clear => {
-                let exemption = answer.exemption.as_ref().map(|exemption| format!("exempt_{}", exemption.ground));
+                let exemption = result.exemption.as_ref().map(|exemption| format!("exempt_{}", exemption.ground));
                 (Verdict::Clear, exemption.unwrap_or_default())
             }
             PackedVerdict::Listed => (
                 Verdict::Listed,
-                Vec::from_iter(answer.reasons().map(|it| code(it.as_str_name(), "REASON_"))).join(" "),
+                Vec::from_iter(result.reasons().map(|it| code(it.as_str_name(), "REASON_"))).join(" "),
             ),
-            // Also a cause that only a newer router knows.
+            // This includes causes that only a newer router knows.
             other => (Verdict::Unknown, code(other.as_str_name(), "PACKED_VERDICT_")),
         };
-        Self { verdict, reason, answer }
+        Self { verdict, reason, result }
     }
 
     pub fn without_check(verdict: Verdict, reason: String) -> Self {
-        Self { verdict, reason, answer: v1::PackedAnswer::default() }
+        Self { verdict, reason, result: v1::PackedAnswer::default() }
     }
 
     pub fn is_unavailable(&self) -> bool {
-        self.answer.verdict() == PackedVerdict::Unavailable
+        self.result.verdict() == PackedVerdict::Unavailable
     }
 }

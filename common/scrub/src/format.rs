@@ -6,7 +6,7 @@ use std::ops::Range;
 use dnc_files::{LeadTable, cell_spans};
 
 /// The column name for a file that has one number per line.
-const ONLY_COLUMN: &[u8] = b"phone_number";
+const DEFAULT_COLUMN_NAME: &[u8] = b"phone_number";
 
 /// Writes the rows of one table.
 pub struct Formatter {
@@ -19,7 +19,7 @@ pub struct Formatter {
     spans: Vec<Range<usize>>,
     /// The row that was built last, without a line ending.
     pub row: Vec<u8>,
-    /// The cells that were escaped so far.
+    /// The number of cells escaped so far.
     pub escaped: u64,
 }
 
@@ -50,10 +50,10 @@ pub fn cells(text: &[u8], delimiter: Option<u8>) -> Vec<&[u8]> {
 }
 
 /// The column names in the file's own encoding.
-pub fn names(table: &LeadTable) -> Vec<Vec<u8>> {
+pub fn column_names(table: &LeadTable) -> Vec<Vec<u8>> {
     match (&table.header, table.delimiter) {
         (Some(header), _) => cells(header, table.delimiter).iter().map(|it| unquoted(it).trim_ascii().into()).collect(),
-        (None, None) => vec![ONLY_COLUMN.into()],
+        (None, None) => vec![DEFAULT_COLUMN_NAME.into()],
         (None, Some(_)) => table.names.iter().map(|name| name.clone().into()).collect(),
     }
 }
@@ -84,7 +84,7 @@ impl Formatter {
         self.spans.clear();
         match self.delimiter {
             Some(delimiter) => self.spans.extend(cell_spans(text, delimiter)),
-            None if aligned => return self.text(&unquoted(text), edit(0) == Edit::Escape),
+            None if aligned => return self.push_text(&unquoted(text), edit(0) == Edit::Escape),
             None => self.spans.push(0..text.len()),
         }
         if aligned {
@@ -108,7 +108,7 @@ impl Formatter {
     /// Starts an aligned row for input that does not fit the header. All of it goes into the first cell, so nothing is lost.
     pub fn copy_malformed(&mut self, text: &[u8]) {
         self.row.clear();
-        self.text(text, true);
+        self.push_text(text, true);
         (1..self.width).for_each(|_| self.add(b""));
     }
 
@@ -120,10 +120,10 @@ impl Formatter {
     /// Adds a cell to the row.
     pub fn add(&mut self, text: &[u8]) {
         self.row.push(self.delimiter.unwrap_or(b','));
-        self.text(text, true);
+        self.push_text(text, true);
     }
 
-    fn text(&mut self, text: &[u8], may_escape: bool) {
+    fn push_text(&mut self, text: &[u8], may_escape: bool) {
         let is_special = |byte: &u8| b"\"\r\n,;\t|".contains(byte) || Some(*byte) == self.delimiter;
         let is_quoted = (self.is_workbook && !text.is_empty()) || text.iter().any(is_special);
         self.row.extend(is_quoted.then_some(b'"'));

@@ -1,16 +1,18 @@
-//! Scrubbing: a lead file goes in, and its rows come out as a clean file and a blocked file, with a receipt.
+//! Scrubbing: checks the numbers in a lead file, and splits its rows into a clean file and a blocked file, with a
+//! receipt.
 //!
-//! The command line and the router run this same code. They differ only in their [`Checker`] and in what they do with the [`Results`].
+//! The command line and the router run this same code. They differ only in their [`Checker`] and in what they do with
+//! the [`Results`].
 //!
 //! ```text
-//! dnc_files::leads -> flow (batches, in order) -> checker (retries) -> sorter (decision, format) -> output, receipt
+//! dnc_files::leads -> batcher (keeps order) -> checker (retries) -> sorter (decision, format) -> output, receipt
 //! ```
 //!
-//! Memory does not depend on the file's size: only a few batches are in flight.
+//! Memory use does not depend on the file's size: only a few batches are in flight.
 
+mod batcher;
 mod checker;
 mod decision;
-mod flow;
 mod format;
 mod html;
 mod output;
@@ -26,14 +28,14 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dnc_core::failure::{Failure, Kind};
+use dnc_core::failure::{Failure, FailureKind};
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_files::{ListFileError, SinkError};
 use jiff::Timestamp;
 use tokio_util::sync::CancellationToken;
 
+use self::batcher::RowBatcher;
 pub use self::checker::{CheckError, Checker};
-use self::flow::Flow;
 pub use self::preview::{Preview, TablePreview, preview};
 pub use self::receipt::{FileDigest, ListUsed, Receipt, RowCounts, TableSummary};
 pub use self::results::Results;
@@ -51,7 +53,7 @@ pub enum Mode {
     Annotate,
 }
 
-/// One scrub.
+/// The parameters of one scrub.
 #[derive(Clone, Debug)]
 pub struct Scrub {
     /// From [`new_id`]. It is the `call_id` of all its checks in the audit log.
@@ -59,8 +61,8 @@ pub struct Scrub {
     /// The input's file name.
     pub file_name: String,
     /// How to read the input.
-    pub reading: dnc_files::Options,
-    /// The outputs.
+    pub read_options: dnc_files::Options,
+    /// Which output files to write.
     pub mode: Mode,
     /// Do not escape formulas.
     pub verbatim: bool,
@@ -104,7 +106,7 @@ pub fn new_id() -> String {
 impl Scrub {
     /// How the file is read. A cell of a spreadsheet can have 32,767 characters, so rows may be longer than in a list.
     fn options(&self) -> dnc_files::Options {
-        dnc_files::Options { max_line_bytes: 128 << 10, ..self.reading.clone() }
+        dnc_files::Options { max_line_bytes: 128 << 10, ..self.read_options.clone() }
     }
 
     /// Scrubs `input` into temporary files in `directory`. `progress` gets the bytes read.
@@ -119,11 +121,11 @@ impl Scrub {
         progress: &mut dyn FnMut(u64),
     ) -> Result<Results, Error> {
         let started_at = Timestamp::now();
-        let mut flow = Flow::new(self, directory, checker, cancel);
-        let notes = dnc_files::leads(&self.file_name, &mut input, &self.options(), &mut flow, progress)?;
-        let (files, tally) = flow.finish()?;
+        let mut batcher = RowBatcher::new(self, directory, checker, cancel);
+        let notes = dnc_files::leads(&self.file_name, &mut input, &self.options(), &mut batcher, progress)?;
+        let (files, tally) = batcher.finish()?;
         input.rewind()?;
-        let digest = FileDigest::of(&self.file_name, input)?;
+        let digest = FileDigest::compute(&self.file_name, input)?;
         Results::new(directory, files, |outputs| tally.receipt(self, started_at, digest, outputs, notes))
     }
 }
@@ -142,9 +144,9 @@ impl From<io::Error> for Error {
 
 impl From<ListFileError> for Error {
     fn from(error: ListFileError) -> Self {
-        let own = |error: SinkError| error.downcast::<Self>().map_err(ListFileError::Sink);
+        let downcast = |error: SinkError| error.downcast::<Self>().map_err(ListFileError::Sink);
         match error {
-            ListFileError::Sink(error) => own(error).map_or_else(Self::Input, |error| *error),
+            ListFileError::Sink(error) => downcast(error).map_or_else(Self::Input, |error| *error),
             ListFileError::Read { file, source } => Self::Unsuitable(format!("cannot read {file}: {source}")),
             error => Self::Input(error),
         }
@@ -152,11 +154,11 @@ impl From<ListFileError> for Error {
 }
 
 impl Failure for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FailureKind {
         match self {
-            Self::Input(_) | Self::Unsuitable(_) => Kind::Invalid,
+            Self::Input(_) | Self::Unsuitable(_) => FailureKind::Invalid,
             Self::Check(error) => error.kind,
-            Self::Output(_) | Self::Canceled => Kind::Unavailable,
+            Self::Output(_) | Self::Canceled => FailureKind::Unavailable,
         }
     }
 
@@ -168,7 +170,7 @@ impl Failure for Error {
 impl Diagnose for Error {
     fn reason(&self) -> Reason {
         match self {
-            Self::Input(why) => why.reason(),
+            Self::Input(error) => error.reason(),
             Self::Unsuitable(..) => reason!("file_unsuitable"),
             Self::Check(..) => reason!("check_failed"),
             Self::Output(..) => reason!("spool_failed"),

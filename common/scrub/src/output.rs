@@ -8,7 +8,7 @@ use dnc_files::{Encoding, LeadTable};
 use tempfile::NamedTempFile;
 
 use crate::Error;
-use crate::results::temporary;
+use crate::results::temp_file;
 use crate::workbook::WorkbookWriter;
 
 const BUFFER_BYTES: usize = 256 << 10;
@@ -28,7 +28,7 @@ enum Writer {
 impl Output {
     /// Creates `stem.csv` or `stem.xlsx`, for the first table of the input.
     pub fn create(directory: &Path, stem: &str, table: &LeadTable) -> io::Result<Self> {
-        let file = temporary(directory)?;
+        let file = temp_file(directory)?;
         if let Some(sheet) = &table.sheet {
             let mut workbook = WorkbookWriter::new(directory)?;
             workbook.sheet(sheet)?;

@@ -6,8 +6,8 @@ use dnc_files::{LeadRow, LeadSink, LeadTable, SinkError, text_of};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::flow::is_dialable;
-use crate::format::{cells, names, unquoted};
+use crate::batcher::is_dialable;
+use crate::format::{cells, column_names, unquoted};
 use crate::{Error, Scrub, TableSummary};
 
 const SAMPLE_ROWS: usize = 5;
@@ -64,8 +64,8 @@ impl LeadSink for Collector {
     fn table(&mut self, table: LeadTable) -> Result<(), SinkError> {
         self.delimiter = table.delimiter;
         self.preview.tables.push(TablePreview {
-            name: TableSummary::of(&table).name,
-            columns: names(&table).iter().map(|name| shown(name)).collect(),
+            name: TableSummary::new(&table).name,
+            columns: column_names(&table).iter().map(|name| display_text(name)).collect(),
             phone_columns: table.phone_columns,
             ..TablePreview::default()
         });
@@ -79,7 +79,9 @@ impl LeadSink for Collector {
             return Ok(());
         }
         if table.sample.len() < SAMPLE_ROWS {
-            table.sample.push(cells(row.text, self.delimiter).iter().map(|cell| shown(&unquoted(cell))).collect());
+            table
+                .sample
+                .push(cells(row.text, self.delimiter).iter().map(|cell| display_text(&unquoted(cell))).collect());
         }
         let is_invalid =
             |phone: &dnc_files::LeadPhone| phone.number.is_err() && is_dialable(&row, phone, self.delimiter);
@@ -90,6 +92,6 @@ impl LeadSink for Collector {
     }
 }
 
-fn shown(cell: &[u8]) -> String {
+fn display_text(cell: &[u8]) -> String {
     text_of(cell).chars().take(SAMPLE_CELL_CHARS).map(|c| if c.is_control() { ' ' } else { c }).collect()
 }

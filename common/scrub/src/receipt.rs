@@ -1,4 +1,4 @@
-//! The receipt of a scrub, and the counting that leads to it.
+//! The receipt of a scrub, and the counters that it is built from.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
@@ -14,10 +14,10 @@ use crate::checker::Outcomes;
 use crate::decision::{Decision, Finding, Outcome, Verdict, is_blocked};
 use crate::{Mode, Scrub};
 
-/// What `valid_until` does not promise.
-const LIMITS: &str = "The results reflect the lists and opt-outs at the time of the scrub. Later opt-outs, list updates and revoked \
+/// Printed on every receipt: the limits of `valid_until`.
+const DISCLAIMER: &str = "The results reflect the lists and opt-outs at the time of the scrub. Later opt-outs, list updates and revoked \
     exemptions are not covered, and calling hours are not checked. Check each number again when you call it.";
-/// The most distinct causes of UNKNOWN, and the most notes, that are kept.
+/// The limit on distinct causes of UNKNOWN, and separately on notes.
 const MAX_MESSAGES: usize = 100;
 
 /// The record of a scrub. It contains no phone number.
@@ -39,9 +39,10 @@ pub struct Receipt {
     pub started_at: Timestamp,
     /// When it finished.
     pub finished_at: Timestamp,
-    /// When the first list or exemption that a clean row relies on expires. `None` if none does, or if a router did not say.
+    /// When the first list or exemption that a clean row relies on expires. `None` if none does, or if a router did not
+    /// report it.
     pub valid_until: Option<Timestamp>,
-    /// What the results do not cover.
+    /// A disclaimer that states the limits of the results.
     pub limits: &'static str,
     /// The lead file.
     pub input: FileDigest,
@@ -95,7 +96,7 @@ pub struct TableSummary {
 
 /// Counts of rows. `total` is `clean` plus `blocked`, and `blocked` is the sum of the other four.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-#[allow(missing_docs, reason = "the names say it")]
+#[allow(missing_docs, reason = "the field names are self-explanatory")]
 pub struct RowCounts {
     pub total: u64,
     pub clean: u64,
@@ -138,7 +139,7 @@ pub struct Tally {
 }
 
 impl FileDigest {
-    pub(crate) fn of(name: &str, mut file: impl Read) -> io::Result<Self> {
+    pub(crate) fn compute(name: &str, mut file: impl Read) -> io::Result<Self> {
         let (mut hash, mut bytes, mut buffer) = (Sha256::new(), 0, vec![0; 256 << 10]);
         while let length @ 1.. = file.read(&mut buffer)? {
             hash.update(&buffer[..length]);
@@ -150,7 +151,7 @@ impl FileDigest {
 }
 
 impl TableSummary {
-    pub(crate) fn of(table: &LeadTable) -> Self {
+    pub(crate) fn new(table: &LeadTable) -> Self {
         let name = |column: &usize| table.names.get(*column).cloned().unwrap_or_else(|| "column 1".into());
         let phone_columns = table.phone_columns.iter().map(name).collect();
         Self { name: table.sheet.as_ref().unwrap_or(&table.file).clone(), phone_columns }
@@ -159,7 +160,7 @@ impl TableSummary {
 
 impl Tally {
     pub fn add_table(&mut self, table: &LeadTable) {
-        self.tables.push(TableSummary::of(table));
+        self.tables.push(TableSummary::new(table));
         self.notes.extend(dnc_files::reading_notes(table.notes.clone()));
     }
 
@@ -172,8 +173,8 @@ impl Tally {
         self.numbers_checked += outcomes.index.len() as u64;
         let mut counts = vec![0; outcomes.distinct.len()];
         outcomes.index.iter().for_each(|index| counts[*index] += 1);
-        for (Outcome { verdict, answer, .. }, count) in outcomes.distinct.iter().zip(counts).filter(|it| it.1 > 0) {
-            for v1::Evidence { registry, version, list_date, .. } in answer.evidence.iter().filter(|it| it.version > 0)
+        for (Outcome { verdict, result, .. }, count) in outcomes.distinct.iter().zip(counts).filter(|it| it.1 > 0) {
+            for v1::Evidence { registry, version, list_date, .. } in result.evidence.iter().filter(|it| it.version > 0)
             {
                 self.lists.insert(ListUsed {
                     registry: registry.clone(),
@@ -182,13 +183,13 @@ impl Tally {
                 });
             }
             self.notes.extend(
-                dnc_diagnostic::received(&answer.diagnostics, &answer.notes)
+                dnc_diagnostic::received(&result.diagnostics, &result.notes)
                     .into_iter()
                     .take(MAX_MESSAGES.saturating_sub(self.notes.len())),
             );
             if *verdict == Verdict::Unknown {
                 self.numbers_unknown += count;
-                let cause = advice(answer);
+                let cause = advice(result);
                 if self.unknown_causes.len() < MAX_MESSAGES || self.unknown_causes.contains_key(&cause) {
                     *self.unknown_causes.entry(cause).or_default() += count;
                 }
@@ -196,7 +197,7 @@ impl Tally {
         }
     }
 
-    /// Counts a row. `outcome` is its worst.
+    /// Counts a row. `outcome` is the worst among its numbers.
     pub fn add_row(&mut self, decision: Decision, outcome: &Outcome, findings: &[Finding<'_>]) {
         self.rows.total += 1;
         if decision != Decision::Blocked {
@@ -204,8 +205,9 @@ impl Tally {
             for finding in findings {
                 if is_blocked(findings, finding.column) {
                     self.numbers_blanked += 1;
-                } else if let Some(end) = finding.outcome.answer.valid_until {
-                    self.valid_until = Some(self.valid_until.map_or(end.seconds, |known| known.min(end.seconds)));
+                } else if let Some(expiry) = finding.outcome.result.valid_until {
+                    self.valid_until =
+                        Some(self.valid_until.map_or(expiry.seconds, |earliest| earliest.min(expiry.seconds)));
                 }
             }
             return;
@@ -252,7 +254,7 @@ impl Tally {
             started_at,
             finished_at: Timestamp::now(),
             valid_until: self.valid_until.and_then(|seconds| Timestamp::from_second(seconds).ok()),
-            limits: LIMITS,
+            limits: DISCLAIMER,
             input,
             outputs,
             tables: self.tables,
@@ -272,8 +274,8 @@ impl Tally {
 }
 
 /// Why a number is UNKNOWN, and what to do.
-fn advice(answer: &v1::PackedAnswer) -> (Diagnostic, String) {
-    let (reason, message, advice) = match (answer.missing.first(), answer.verdict()) {
+fn advice(result: &v1::PackedAnswer) -> (Diagnostic, String) {
+    let (reason, message, advice) = match (result.missing.first(), result.verdict()) {
         (Some(missing), _) => (
             reason!(
                 "list_missing",

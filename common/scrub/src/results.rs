@@ -18,8 +18,9 @@ pub struct Results {
     files: Vec<(String, NamedTempFile)>,
 }
 
-/// A hidden file that no one takes for a result, even if the process is killed. Only its owner can read it.
-pub fn temporary(directory: &Path) -> io::Result<NamedTempFile> {
+/// Creates a hidden file that cannot be mistaken for a result, even if the process is killed. Only its owner can read
+/// it.
+pub fn temp_file(directory: &Path) -> io::Result<NamedTempFile> {
     tempfile::Builder::new().prefix(".scrub-").suffix(".part").tempfile_in(directory)
 }
 
@@ -41,11 +42,11 @@ impl Results {
         mut files: Vec<(String, NamedTempFile)>,
         receipt: impl FnOnce(Vec<FileDigest>) -> Receipt,
     ) -> Result<Self, Error> {
-        let digests = files.iter().map(|(name, file)| FileDigest::of(name, file.reopen()?));
+        let digests = files.iter().map(|(name, file)| FileDigest::compute(name, file.reopen()?));
         let receipt = receipt(digests.collect::<io::Result<_>>()?);
         let json = serde_json::to_string_pretty(&receipt).map_err(io::Error::other)? + "\n";
         for (name, text) in [("receipt.html", html::page(&receipt)), ("receipt.json", json)] {
-            let mut file = temporary(directory)?;
+            let mut file = temp_file(directory)?;
             file.write_all(text.as_bytes())?;
             files.push((name.into(), file));
         }

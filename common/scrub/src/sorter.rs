@@ -22,12 +22,12 @@ const HOURS_COLUMNS: [&str; 2] = ["dnc_time_zone", "dnc_calling_window"];
 pub struct CheckedRow<'a> {
     pub line: u64,
     pub text: &'a [u8],
-    /// If set, there are no findings.
-    pub bad: Option<LineError>,
+    /// Why the row is malformed. If set, there are no findings.
+    pub error: Option<LineError>,
     pub findings: &'a [Finding<'a>],
 }
 
-/// The result files of a scrub.
+/// Distributes rows among the result files of a scrub.
 pub struct Sorter<'a> {
     scrub: &'a Scrub,
     directory: &'a Path,
@@ -58,7 +58,7 @@ impl<'a> Sorter<'a> {
         self.tally.add_table(table);
         // Only workbooks have several tables, and none of their cells is escaped, so no count is lost here.
         self.formatter = Formatter::new(table, self.scrub.verbatim);
-        (self.names, self.phone_columns) = (format::names(table), table.phone_columns.clone());
+        (self.names, self.phone_columns) = (format::column_names(table), table.phone_columns.clone());
 
         let hours = self.hours_columns()?;
         let added: Vec<Vec<u8>> = if is_annotated {
@@ -83,7 +83,7 @@ impl<'a> Sorter<'a> {
         if !self.scrub.with_hours {
             return Ok(Vec::new());
         }
-        self.reject_earlier(HOURS_COLUMNS[1])?;
+        self.reject_existing_column(HOURS_COLUMNS[1])?;
         let prefix = |column: &usize| match self.phone_columns.len() {
             1 => Vec::new(),
             _ => [&self.names[*column], b"_".as_slice()].concat(),
@@ -92,14 +92,15 @@ impl<'a> Sorter<'a> {
         Ok(self.phone_columns.iter().map(prefix).flat_map(columns).collect())
     }
 
-    /// A program would read the first column of a name, which has the old values.
-    fn reject_earlier(&self, column: &str) -> Result<(), Error> {
+    /// Fails if an earlier scrub already added `column`. With duplicate names, a program would read the first column,
+    /// which has stale values.
+    fn reject_existing_column(&self, column: &str) -> Result<(), Error> {
         let Some(old) = self.names.iter().find(|name| name.ends_with(column.as_bytes())) else { return Ok(()) };
         Err(Error::Unsuitable(format!("the column `{}` is from an earlier scrub; delete it first", text_of(old))))
     }
 
     fn annotation_columns(&self) -> Result<Vec<Vec<u8>>, Error> {
-        self.reject_earlier(VERDICT_COLUMNS[0])?;
+        self.reject_existing_column(VERDICT_COLUMNS[0])?;
         let prefixes = self.phone_columns.iter().map(|column| [&self.names[*column], b"_".as_slice()].concat());
         let columns = |prefix: Vec<u8>| VERDICT_COLUMNS.map(|name| [&prefix, name.as_bytes()].concat());
         Ok([Vec::new()].into_iter().chain(prefixes).flat_map(columns).collect())
@@ -113,17 +114,17 @@ impl<'a> Sorter<'a> {
             return Ok(if is_annotated { self.outputs[0].row(b"") } else { Ok(()) }?);
         }
         let (decision, cause) = (decide(findings, self.scrub.mode), worst(findings));
-        let unchecked = match row.bad {
+        let unchecked = match row.error {
             _ if cause.is_some() => None,
-            Some(why) => Some(Outcome::without_check(Verdict::Invalid, why.to_string())),
+            Some(error) => Some(Outcome::without_check(Verdict::Invalid, error.to_string())),
             None => Some(Outcome::without_check(Verdict::NoNumber, String::new())),
         };
         let outcome = cause.map(|it| it.outcome).or(unchecked.as_ref()).expect("one of them is set");
         self.tally.add_row(decision, outcome, findings);
 
         let is_clean_file = !is_annotated && decision != Decision::Blocked;
-        let is_unsplit = matches!(row.bad, Some(LineError::OpenQuote | LineError::CarriageReturn));
-        if is_unsplit || (row.bad.is_some() && self.formatter.overflows(text)) {
+        let is_unsplit = matches!(row.error, Some(LineError::OpenQuote | LineError::CarriageReturn));
+        if is_unsplit || (row.error.is_some() && self.formatter.overflows(text)) {
             self.formatter.copy_malformed(text);
         } else {
             self.formatter.copy(text, !is_clean_file || self.scrub.with_hours, |column| match decision {
@@ -135,9 +136,9 @@ impl<'a> Sorter<'a> {
         if !is_clean_file {
             self.add_verdict(Some(outcome));
             if is_annotated {
-                for at in 0..self.phone_columns.len() {
-                    let of_column = findings.iter().filter(|it| it.column == self.phone_columns[at]);
-                    self.add_verdict(worst(of_column).map(|it| it.outcome).or(row.bad.and(Some(outcome))));
+                for index in 0..self.phone_columns.len() {
+                    let column_findings = findings.iter().filter(|it| it.column == self.phone_columns[index]);
+                    self.add_verdict(worst(column_findings).map(|it| it.outcome).or(row.error.and(Some(outcome))));
                 }
             } else {
                 self.formatter

@@ -1,12 +1,12 @@
 //! Whole scrubs against a checker that decides by a number's last digit.
-#![allow(clippy::unwrap_used, reason = "helpers of tests")]
+#![allow(clippy::unwrap_used, reason = "test helpers")]
 
 use std::collections::BTreeMap;
 use std::io::{Cursor, Read, Seek, Write};
 use std::sync::{Arc, LazyLock};
 
 use calamine::{Data, Reader, Xlsx};
-use dnc_core::failure::Kind;
+use dnc_core::failure::FailureKind;
 use dnc_proto::v1::{self, PackedVerdict};
 use dnc_scrub::{CheckError, Checker, Error, Mode, Receipt, Scrub};
 use futures::FutureExt;
@@ -20,9 +20,9 @@ const LIST_EXPIRES: i64 = 1_800_000_000;
 const EXEMPTION_EXPIRES: i64 = 1_799_000_000;
 
 /// A last digit of 1 is LISTED, 2 is UNKNOWN, 3 is CLEAR by an exemption, and 9 fails the request. Others are CLEAR.
-struct LastDigit;
+struct LastDigitChecker;
 
-impl Checker for LastDigit {
+impl Checker for LastDigitChecker {
     fn check(&self, numbers: Vec<u64>) -> BoxFuture<'_, Result<v1::PackedCheckResponse, CheckError>> {
         let answer = |verdict: PackedVerdict, seconds: Option<i64>| v1::PackedAnswer {
             verdict: verdict.into(),
@@ -43,17 +43,17 @@ impl Checker for LastDigit {
         let verdicts = answer.iter().map(|at| answers[*at as usize].verdict as u8).collect();
         let response =
             v1::PackedCheckResponse { verdicts, answers, answer, tenant: "acme".into(), ..Default::default() };
-        let rejection = CheckError { kind: Kind::Forbidden, message: "revoked".into(), retry_after: None };
+        let rejection = CheckError { kind: FailureKind::Forbidden, message: "revoked".into(), retry_after: None };
         std::future::ready(if numbers.iter().any(|it| it % 10 == 9) { Err(rejection) } else { Ok(response) }).boxed()
     }
 }
 
-struct Scrubbed {
+struct ScrubOutput {
     files: BTreeMap<String, Vec<u8>>,
     receipt: Result<Receipt, Error>,
 }
 
-impl Scrubbed {
+impl ScrubOutput {
     fn text(&self, name: &str) -> &str {
         std::str::from_utf8(&self.files[name]).unwrap()
     }
@@ -63,7 +63,7 @@ fn settings(mode: Mode, verbatim: bool) -> Scrub {
     Scrub {
         id: dnc_scrub::new_id(),
         file_name: "<leads>".into(),
-        reading: dnc_files::Options::default(),
+        read_options: dnc_files::Options::default(),
         mode,
         verbatim,
         checked_by: "test".into(),
@@ -74,24 +74,24 @@ fn settings(mode: Mode, verbatim: bool) -> Scrub {
     }
 }
 
-fn scrub_with(input: impl AsRef<[u8]>, mode: Mode, verbatim: bool) -> Scrubbed {
+fn scrub_with(input: impl AsRef<[u8]>, mode: Mode, verbatim: bool) -> ScrubOutput {
     let (directory, mut file) = (tempfile::tempdir().unwrap(), tempfile::tempfile().unwrap());
     file.write_all(input.as_ref()).and_then(|()| file.rewind()).unwrap();
     let _runtime = RUNTIME.enter();
     let results = settings(mode, verbatim).run(
         file,
         directory.path(),
-        Arc::new(LastDigit),
+        Arc::new(LastDigitChecker),
         &CancellationToken::new(),
         &mut |_| {},
     );
     let receipt = results.map(|results| results.publish(directory.path()).unwrap());
     let read =
         |entry: std::fs::DirEntry| (entry.file_name().into_string().unwrap(), std::fs::read(entry.path()).unwrap());
-    Scrubbed { files: directory.path().read_dir().unwrap().flatten().map(read).collect(), receipt }
+    ScrubOutput { files: directory.path().read_dir().unwrap().flatten().map(read).collect(), receipt }
 }
 
-fn scrub(input: impl AsRef<[u8]>, mode: Mode) -> Scrubbed {
+fn scrub(input: impl AsRef<[u8]>, mode: Mode) -> ScrubOutput {
     let scrubbed = scrub_with(input, mode, false);
     assert!(scrubbed.receipt.is_ok(), "{:?}", scrubbed.receipt);
     scrubbed
@@ -236,7 +236,7 @@ fn the_zip_has_the_same_files() {
     let results = settings(Mode::Split, false).run(
         file,
         directory.path(),
-        Arc::new(LastDigit),
+        Arc::new(LastDigitChecker),
         &CancellationToken::new(),
         &mut |_| {},
     );

@@ -1,126 +1,126 @@
-//! Whether a disk is well: a pure function of what was seen of it, and when.
+//! Evaluates disk health as a pure function of timestamped observations.
 
 use std::fmt;
 use std::mem::discriminant;
 use std::time::Duration;
 
 use super::DiskOptions;
-use crate::error::NO_ROOM;
+use crate::error::ENOSPC_MESSAGE;
 
-/// What was seen of a disk at one look.
+/// The result of polling a disk once.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Observation {
-    /// How long a sync has been under way that has not returned yet.
+    /// How long the current fsync has been running, if there is one.
     pub syncing_for: Option<Duration>,
-    /// Why an earlier write or sync failed; that does not pass until the store is opened anew.
+    /// The error from an earlier write or sync. It persists until the store is reopened.
     pub failure: Option<String>,
-    /// How much is free; nothing if it cannot be told.
-    pub space: Option<Space>,
+    /// `None` if the disk space could not be determined.
+    pub space: Option<DiskSpace>,
 }
 
-/// Room on a disk, in bytes.
+/// Disk space, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Space {
-    /// For whoever is not root.
+pub struct DiskSpace {
+    /// The space available to unprivileged users.
     pub free: u64,
-    /// In all.
+    /// The size of the file system.
     pub total: u64,
 }
 
-/// What is wrong with a disk.
+/// The reason that a disk is unhealthy.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Ailment {
-    /// There is less room than it needs.
+pub enum DiskProblem {
+    /// Free space is below the required minimum.
     Full(Shortage),
-    /// A sync takes too long.
+    /// An fsync is taking too long.
     Stalled,
     /// A write or a sync has failed.
     Failed(String),
 }
 
-/// How much room there is where there should be more, in bytes.
+/// A shortage of disk space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shortage {
-    /// What is free.
+    /// The bytes that are free.
     pub free: u64,
-    /// What must be.
+    /// The bytes that must be free.
     pub needed: u64,
 }
 
-/// What is known of a disk. Times are since any one moment.
+/// The health state of a disk. Times are measured from an arbitrary fixed point.
 #[derive(Debug, Default)]
-pub struct Health {
-    /// What is wrong, or was a moment ago.
-    ailment: Option<Ailment>,
-    /// When something was last seen to be wrong.
-    ill_at: Duration,
-    /// When there was last too little room, or a write failed.
-    full_at: Duration,
+pub struct DiskHealth {
+    /// The current or recent problem.
+    problem: Option<DiskProblem>,
+    /// When a problem was last observed.
+    last_unhealthy_at: Duration,
+    /// When space was last short, or a write failure was first observed.
+    last_full_at: Duration,
 }
 
-// === impl Health ===
+// === impl DiskHealth ===
 
-impl Health {
-    /// Takes a look into account; what is wrong from now on. A disk is ill at once, and well again only after a while: one
-    /// that is well every other second would have leaderships run to and fro.
-    pub fn see(&mut self, now: Duration, seen: &Observation, options: &DiskOptions) -> Option<&Ailment> {
-        let fails = seen.failure.is_some() && !matches!(self.ailment, Some(Ailment::Failed(_)));
-        if fails || shortage(seen, options).is_some() {
-            self.full_at = now;
+impl DiskHealth {
+    /// Records an observation and returns the current problem. A disk becomes unhealthy immediately but recovers only
+    /// after a delay, so that a flapping disk does not move leaderships back and forth.
+    pub fn observe(&mut self, now: Duration, observation: &Observation, options: &DiskOptions) -> Option<&DiskProblem> {
+        let newly_failed = observation.failure.is_some() && !matches!(self.problem, Some(DiskProblem::Failed(_)));
+        if newly_failed || shortage(observation, options).is_some() {
+            self.last_full_at = now;
         }
-        match wrong(seen, options) {
-            Some(ailment) => {
-                self.ailment = Some(ailment);
-                self.ill_at = now;
+        match diagnose(observation, options) {
+            Some(problem) => {
+                self.problem = Some(problem);
+                self.last_unhealthy_at = now;
             }
-            None if now.saturating_sub(self.ill_at) >= Duration::from_millis(options.well_after_ms) => {
-                self.ailment = None;
+            None if now.saturating_sub(self.last_unhealthy_at) >= Duration::from_millis(options.well_after_ms) => {
+                self.problem = None;
             }
             None => {}
         }
-        self.ailment.as_ref()
+        self.problem.as_ref()
     }
 
-    /// Whether the store should be opened anew: a write failed for want of room, and for a while now there has been some. What else
-    /// fails a disk is for somebody to look at.
-    pub fn may_begin_anew(&self, now: Duration, options: &DiskOptions) -> bool {
-        let lacked_room = |why: &str| why.contains(NO_ROOM);
-        matches!(&self.ailment, Some(Ailment::Failed(why)) if lacked_room(why))
-            && now.saturating_sub(self.full_at) >= Duration::from_millis(options.well_after_ms)
+    /// Whether the store should be reopened: a write failed because the disk was full, and space has been available for
+    /// the recovery delay. Any other failure needs an operator.
+    pub fn should_reopen(&self, now: Duration, options: &DiskOptions) -> bool {
+        let is_disk_full = |error: &str| error.contains(ENOSPC_MESSAGE);
+        matches!(&self.problem, Some(DiskProblem::Failed(error)) if is_disk_full(error))
+            && now.saturating_sub(self.last_full_at) >= Duration::from_millis(options.well_after_ms)
     }
 }
 
-/// What is wrong at this moment; the worst first.
-fn wrong(seen: &Observation, options: &DiskOptions) -> Option<Ailment> {
-    if let Some(why) = &seen.failure {
-        return Some(Ailment::Failed(why.clone()));
+/// Returns the most severe problem in an observation.
+fn diagnose(observation: &Observation, options: &DiskOptions) -> Option<DiskProblem> {
+    if let Some(error) = &observation.failure {
+        return Some(DiskProblem::Failed(error.clone()));
     }
-    if seen.syncing_for.is_some_and(|time| time > Duration::from_millis(options.stall_ms)) {
-        return Some(Ailment::Stalled);
+    if observation.syncing_for.is_some_and(|time| time > Duration::from_millis(options.stall_ms)) {
+        return Some(DiskProblem::Stalled);
     }
-    shortage(seen, options).map(Ailment::Full)
+    shortage(observation, options).map(DiskProblem::Full)
 }
 
-/// How much less room there is than there must be, if there is less.
-fn shortage(seen: &Observation, options: &DiskOptions) -> Option<Shortage> {
-    let space = seen.space?;
-    let (free, needed) = (space.free, needed(space, options));
+/// Returns `None` if there is enough free space, or the amount is unknown.
+fn shortage(observation: &Observation, options: &DiskOptions) -> Option<Shortage> {
+    let space = observation.space?;
+    let (free, needed) = (space.free, required_free_bytes(space, options));
     (free < needed).then_some(Shortage { free, needed })
 }
 
-/// How much must be free on a disk of this size, in bytes.
-pub fn needed(space: Space, options: &DiskOptions) -> u64 {
+/// The minimum free space for a disk of this size.
+pub fn required_free_bytes(space: DiskSpace, options: &DiskOptions) -> u64 {
     (space.total / 100 * options.free_percent_min).max(options.free_mib_min << 20)
 }
 
-impl Ailment {
-    /// There is no room even for what other leaders send.
-    pub fn takes_no_appends(&self) -> bool {
+impl DiskProblem {
+    /// Whether the disk lacks space even for entries replicated from other leaders.
+    pub fn rejects_appends(&self) -> bool {
         matches!(self, Self::Full(_))
     }
 
-    /// It is the same that is wrong, though the figures may have changed.
-    pub fn is_like(&self, other: &Self) -> bool {
+    /// Whether both are the same variant, ignoring their details.
+    pub fn is_same_kind(&self, other: &Self) -> bool {
         discriminant(self) == discriminant(other)
     }
 }
@@ -131,15 +131,15 @@ impl fmt::Display for Shortage {
     }
 }
 
-impl fmt::Display for Ailment {
+impl fmt::Display for DiskProblem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Full(shortage) => write!(f, "its disk is full: {shortage}"),
             Self::Stalled => f.write_str("its disk is stalled: an fsync has not returned"),
-            Self::Failed(why) if why.contains(NO_ROOM) => {
-                write!(f, "its disk is full, or was: a write failed; the store reopens once there is space: {why}")
+            Self::Failed(error) if error.contains(ENOSPC_MESSAGE) => {
+                write!(f, "its disk is full, or was: a write failed; the store reopens once there is space: {error}")
             }
-            Self::Failed(why) => write!(f, "its disk failed, and the process must be restarted: {why}"),
+            Self::Failed(error) => write!(f, "its disk failed, and the process must be restarted: {error}"),
         }
     }
 }
@@ -155,87 +155,91 @@ mod tests {
         DiskOptions::default()
     }
 
-    fn at(ms: u64) -> Duration {
+    fn millis(ms: u64) -> Duration {
         Duration::from_millis(ms)
     }
 
     fn syncing(ms: u64) -> Observation {
-        Observation { syncing_for: Some(at(ms)), ..Observation::default() }
+        Observation { syncing_for: Some(millis(ms)), ..Observation::default() }
     }
 
-    fn free(free: u64, total: u64) -> Observation {
-        Observation { space: Some(Space { free: free * MIB, total: total * MIB }), ..Observation::default() }
-    }
-
-    #[test]
-    fn a_disk_is_ill_at_once_and_well_after_a_while() {
-        let mut health = Health::default();
-        assert_eq!(health.see(at(0), &syncing(2_000), &options()), None);
-        assert_eq!(health.see(at(100), &syncing(2_001), &options()), Some(&Ailment::Stalled));
-        assert_eq!(health.see(at(200), &Observation::default(), &options()), Some(&Ailment::Stalled));
-        assert_eq!(health.see(at(10_099), &Observation::default(), &options()), Some(&Ailment::Stalled));
-        assert_eq!(health.see(at(10_100), &Observation::default(), &options()), None);
+    fn with_free_mib(free: u64, total: u64) -> Observation {
+        Observation { space: Some(DiskSpace { free: free * MIB, total: total * MIB }), ..Observation::default() }
     }
 
     #[test]
-    fn a_disk_is_full_below_either_mark() {
-        let full = |seen| Health::default().see(at(0), &seen, &options()).map(ToString::to_string);
-        let says = |free, needed| Some(format!("its disk is full: {free} MiB free, {needed} MiB required"));
-        assert_eq!(full(free(256, 1_000)), None);
-        assert_eq!(full(free(255, 1_000)), says(255, 256));
-        assert_eq!(full(free(2_000, 100_000)), None);
-        assert_eq!(full(free(1_999, 100_000)), says(1_999, 2_000));
+    fn disk_turns_unhealthy_immediately_and_recovers_after_a_delay() {
+        let mut health = DiskHealth::default();
+        assert_eq!(health.observe(millis(0), &syncing(2_000), &options()), None);
+        assert_eq!(health.observe(millis(100), &syncing(2_001), &options()), Some(&DiskProblem::Stalled));
+        assert_eq!(health.observe(millis(200), &Observation::default(), &options()), Some(&DiskProblem::Stalled));
+        assert_eq!(health.observe(millis(10_099), &Observation::default(), &options()), Some(&DiskProblem::Stalled));
+        assert_eq!(health.observe(millis(10_100), &Observation::default(), &options()), None);
     }
 
     #[test]
-    fn who_failed_for_want_of_room_begins_anew_when_there_has_been_some_for_a_while() {
-        let failed = |why: &str, space| Observation { failure: Some(why.into()), ..free(space, 1_000) };
-        let no_room = "IO error: No space left on device: While appending to file";
-        let mut health = Health::default();
-        health.see(at(1_000), &failed(no_room, 0), &options());
-        for (now, space, anew) in [(5_000, 0, false), (6_000, 900, false), (14_999, 900, false), (15_000, 900, true)] {
-            health.see(at(now), &failed(no_room, space), &options());
-            assert_eq!(health.may_begin_anew(at(now), &options()), anew, "{now}");
+    fn disk_is_full_below_either_threshold() {
+        let full =
+            |observation| DiskHealth::default().observe(millis(0), &observation, &options()).map(ToString::to_string);
+        let message = |free, needed| Some(format!("its disk is full: {free} MiB free, {needed} MiB required"));
+        assert_eq!(full(with_free_mib(256, 1_000)), None);
+        assert_eq!(full(with_free_mib(255, 1_000)), message(255, 256));
+        assert_eq!(full(with_free_mib(2_000, 100_000)), None);
+        assert_eq!(full(with_free_mib(1_999, 100_000)), message(1_999, 2_000));
+    }
+
+    #[test]
+    fn store_reopens_after_enospc_once_space_stays_available() {
+        let failed = |error: &str, space| Observation { failure: Some(error.into()), ..with_free_mib(space, 1_000) };
+        let enospc = "IO error: No space left on device: While appending to file";
+        let mut health = DiskHealth::default();
+        health.observe(millis(1_000), &failed(enospc, 0), &options());
+        for (now, space, should_reopen) in
+            [(5_000, 0, false), (6_000, 900, false), (14_999, 900, false), (15_000, 900, true)]
+        {
+            health.observe(millis(now), &failed(enospc, space), &options());
+            assert_eq!(health.should_reopen(millis(now), &options()), should_reopen, "{now}");
         }
-        // A write that fails says that there was none, whatever counts as full.
-        let mut health = Health::default();
-        for (now, anew) in [(60_000, false), (69_999, false), (70_000, true)] {
-            health.see(at(now), &failed(no_room, 900), &options());
-            assert_eq!(health.may_begin_anew(at(now), &options()), anew, "{now}");
+        // ENOSPC proves that the disk was full, regardless of the configured thresholds.
+        let mut health = DiskHealth::default();
+        for (now, should_reopen) in [(60_000, false), (69_999, false), (70_000, true)] {
+            health.observe(millis(now), &failed(enospc, 900), &options());
+            assert_eq!(health.should_reopen(millis(now), &options()), should_reopen, "{now}");
         }
-        let mut health = Health::default();
+        let mut health = DiskHealth::default();
         for now in [60_000, 90_000] {
-            health.see(at(now), &failed("EIO", 900), &options());
-            assert!(!health.may_begin_anew(at(now), &options()));
+            health.observe(millis(now), &failed("EIO", 900), &options());
+            assert!(!health.should_reopen(millis(now), &options()));
         }
     }
 
     #[test]
-    fn a_failed_sync_is_worse_than_all_else_and_full_takes_no_appends() {
-        let seen = Observation { failure: Some("EIO".into()), ..free(0, 100) };
-        let mut health = Health::default();
-        let ailment = health.see(at(0), &seen, &options()).cloned().expect("ill");
-        assert_eq!(ailment, Ailment::Failed("EIO".into()));
-        let full = |free| Ailment::Full(Shortage { free, needed: 9 });
-        assert!(!ailment.takes_no_appends() && full(1).takes_no_appends());
-        assert!(full(1).is_like(&full(2)) && !ailment.is_like(&full(1)));
+    fn failed_sync_takes_precedence_and_full_disk_rejects_appends() {
+        let observation = Observation { failure: Some("EIO".into()), ..with_free_mib(0, 100) };
+        let mut health = DiskHealth::default();
+        let problem =
+            health.observe(millis(0), &observation, &options()).cloned().expect("the disk should be unhealthy");
+        assert_eq!(problem, DiskProblem::Failed("EIO".into()));
+        let full = |free| DiskProblem::Full(Shortage { free, needed: 9 });
+        assert!(!problem.rejects_appends() && full(1).rejects_appends());
+        assert!(full(1).is_same_kind(&full(2)) && !problem.is_same_kind(&full(1)));
     }
 
     proptest! {
-        /// Whatever was seen: it is ill whenever something is wrong, and well only if nothing was for as long as it takes.
+        /// A disk is unhealthy from any bad observation until the recovery delay has passed without another.
         #[test]
-        fn it_is_ill_exactly_while_something_was_wrong_lately(
-            looks in proptest::collection::vec((1u64..4_000, 0u64..4_000), 1..60),
+        fn disk_is_unhealthy_exactly_when_a_problem_is_recent(
+            polls in proptest::collection::vec((1u64..4_000, 0u64..4_000), 1..60),
         ) {
-            let mut health = Health::default();
-            let (mut now, mut last_ill) = (0, None);
-            for (pause, syncing_ms) in looks {
+            let mut health = DiskHealth::default();
+            let (mut now, mut last_unhealthy) = (0, None);
+            for (pause, syncing_ms) in polls {
                 now += pause;
                 if syncing_ms > 2_000 {
-                    last_ill = Some(now);
+                    last_unhealthy = Some(now);
                 }
-                let ill = health.see(at(now), &syncing(syncing_ms), &options()).is_some();
-                prop_assert_eq!(ill, last_ill.is_some_and(|last| now - last < 10_000));
+                let unhealthy = health.observe(millis(now), &syncing(syncing_ms), &options()).is_some();
+                prop_assert_eq!(unhealthy, last_unhealthy.is_some_and(|last| now - last < 10_000));
             }
         }
     }

@@ -1,7 +1,8 @@
-//! A disk that is full, stalls or fails: its process leaves leading to others and takes no writes; reads go on.
+//! Disk monitoring. While the disk is full, stalled or failed, the process transfers its leaderships and rejects
+//! writes, but still serves reads.
 //!
-//! [`health`] decides, from what is seen; this watches, and tells the groups and whoever asks. Nothing that is acknowledged
-//! depends on it: that an acknowledgement follows the sync is the store's own rule.
+//! This module polls the disk, lets [`health`] evaluate the observations, and publishes the result to the Raft groups
+//! and other callers. Durability does not depend on it: the store itself acknowledges a write only after syncing it.
 
 mod health;
 
@@ -15,37 +16,36 @@ use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
-use self::health::{Ailment, Health, Observation, Shortage, Space, needed};
+use self::health::{DiskHealth, DiskProblem, DiskSpace, Observation, Shortage, required_free_bytes};
 use crate::config::StoreOptions;
 use crate::error::StoreError;
 use crate::host::Host;
-use crate::store::{Hold, Store};
+use crate::store::{ReadOnlyMode, Store};
 
-/// How often the disk is looked at.
-const LOOK: Duration = Duration::from_millis(250);
-/// How often it is looked at while there is no room to open a store.
-const WAIT: Duration = Duration::from_secs(1);
-/// So much more must be free before it is tried again, in bytes: each attempt leaves files behind.
-const MORE: u64 = 1 << 20;
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// How often free space is polled while the disk is too full to open the store.
+const OPEN_RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// The additional free space required before retrying to open the store, because each attempt leaves files behind.
+const RETRY_MIN_FREED_BYTES: u64 = 1 << 20;
 
-/// When a process leaves leading and writing to others, because its disk is not well.
+/// The thresholds at which a disk is unhealthy, which makes the process read-only and give up its leaderships.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct DiskOptions {
-    /// The disk counts as full when less than this is free, in MiB..
+    /// The disk is full if fewer MiB than this are free.
     pub free_mib_min: u64,
-    /// ..or less than this part of it, in percent.
+    /// The disk is also full if less than this percentage is free.
     pub free_percent_min: u64,
-    /// It counts as stalled when a sync takes longer than this, in milliseconds.
+    /// The disk is stalled if an fsync takes longer than this, in milliseconds.
     pub stall_ms: u64,
-    /// It counts as well again after so long without either, in milliseconds.
+    /// The disk is healthy again after it has been neither full nor stalled for this long, in milliseconds.
     pub well_after_ms: u64,
 }
 
-/// How the disk of a process is, for whoever asks. Clones share it.
+/// Tracks the health of the process's disk. Clones share their state.
 #[derive(Clone, Default)]
-pub struct Disk {
-    ailment: Arc<RwLock<Option<Ailment>>>,
+pub struct DiskMonitor {
+    problem: Arc<RwLock<Option<DiskProblem>>>,
 }
 
 // === impl DiskOptions ===
@@ -56,99 +56,103 @@ impl Default for DiskOptions {
     }
 }
 
-// === impl Disk ===
+// === impl DiskMonitor ===
 
-impl Disk {
-    /// What is wrong with it, in words; nothing while it is well.
-    pub fn ailment(&self) -> Option<String> {
-        self.ailment.read().as_ref().map(ToString::to_string)
+impl DiskMonitor {
+    /// Describes the disk's current problem, or returns `None` if it is healthy.
+    pub fn problem(&self) -> Option<String> {
+        self.problem.read().as_ref().map(ToString::to_string)
     }
 
-    /// Opens the store in a folder. While there is no room even for that, says so and waits for some.
-    pub async fn open_store(&self, folder: &Path, options: &DiskOptions) -> Result<Store, StoreError> {
-        let mut lacked: Option<u64> = None;
+    /// Opens the store in `dir`. If the disk is too full for that, logs an error and waits for free space.
+    pub async fn open_store(&self, dir: &Path, options: &DiskOptions) -> Result<Store, StoreError> {
+        let mut free_at_failure: Option<u64> = None;
         loop {
-            let path = folder.to_owned();
-            let space = spawn_blocking(move || space(&path)).await.unwrap_or_default();
+            let path = dir.to_owned();
+            let space = spawn_blocking(move || disk_space(&path)).await.unwrap_or_default();
             let free = space.map_or(0, |space| space.free);
-            if lacked.is_none_or(|lacked| free >= lacked + MORE) {
-                let path = folder.to_owned();
+            if free_at_failure.is_none_or(|free_at_failure| free >= free_at_failure + RETRY_MIN_FREED_BYTES) {
+                let path = dir.to_owned();
                 let opened = spawn_blocking(move || Store::open(&path, StoreOptions::default())).await;
                 match opened.unwrap_or(Err(StoreError::Interrupted)) {
-                    Err(error) if error.lacks_room() => {}
+                    Err(error) if error.is_disk_full() => {}
                     opened => {
-                        if lacked.is_some() {
+                        if free_at_failure.is_some() {
                             tracing::info!(
-                                folder = %folder.display(),
+                                folder = %dir.display(),
                                 "disk space is available; continuing to open the store"
                             );
-                            *self.ailment.write() = None;
+                            *self.problem.write() = None;
                         }
                         return opened;
                     }
                 }
-                lacked = Some(free);
-                // It lacks room whatever the settings call full.
-                let needed = space.map_or(0, |space| needed(space, options)).max(free + MORE);
-                let ailment = Ailment::Full(Shortage { free, needed });
+                free_at_failure = Some(free);
+                // The disk is too full even if it meets the configured thresholds.
+                let needed =
+                    space.map_or(0, |space| required_free_bytes(space, options)).max(free + RETRY_MIN_FREED_BYTES);
+                let problem = DiskProblem::Full(Shortage { free, needed });
                 tracing::error!(
-                    folder = %folder.display(),
-                    why = %ailment,
+                    folder = %dir.display(),
+                    why = %problem,
                     "not enough disk space to open the store; waiting"
                 );
-                *self.ailment.write() = Some(ailment);
+                *self.problem.write() = Some(problem);
             }
-            sleep(WAIT).await;
+            sleep(OPEN_RETRY_INTERVAL).await;
         }
     }
 
-    /// Watches the disk of a host, by whose name it is spoken of. `tell` hears at each look whether it is ill. Returns when the
-    /// store should be opened anew: a write failed for want of room, and there is some again.
-    pub async fn watch(&self, host: &Host, who: &str, options: &DiskOptions, tell: impl Fn(bool)) {
-        let (began, mut health) = (Instant::now(), Health::default());
-        let mut ticks = interval(LOOK);
+    /// Monitors a host's disk, and calls `report_unhealthy` with the result of each poll. `who` names the process in
+    /// logs and errors.
+    ///
+    /// Returns when the store should be reopened: a write failed because the disk was full, and space is available
+    /// again.
+    pub async fn watch(&self, host: &Host, who: &str, options: &DiskOptions, report_unhealthy: impl Fn(bool)) {
+        let (started, mut health) = (Instant::now(), DiskHealth::default());
+        let mut ticks = interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
             let store = host.store().clone();
-            let Ok(seen) = spawn_blocking(move || look(&store)).await else { continue };
-            let ailment = health.see(began.elapsed(), &seen, options).cloned();
-            let before = std::mem::replace(&mut *self.ailment.write(), ailment.clone());
-            tell(ailment.is_some());
-            match (&before, &ailment) {
+            let Ok(observation) = spawn_blocking(move || sample_disk(&store)).await else { continue };
+            let problem = health.observe(started.elapsed(), &observation, options).cloned();
+            let previous = std::mem::replace(&mut *self.problem.write(), problem.clone());
+            report_unhealthy(problem.is_some());
+            match (&previous, &problem) {
                 (None, None) => continue,
-                (Some(before), Some(ailment)) if before.is_like(ailment) => {}
-                (_, Some(ailment)) => {
-                    tracing::error!(who, why = %ailment, "disk is unhealthy; now read-only and giving up leadership");
+                (Some(previous), Some(problem)) if previous.is_same_kind(problem) => {}
+                (_, Some(problem)) => {
+                    tracing::error!(who, why = %problem, "disk is unhealthy; now read-only and giving up leadership");
                 }
                 (Some(_), None) => tracing::info!(who, "disk is healthy again"),
             }
-            let hold = |ailment: &Ailment| Hold {
-                why: format!("{who} is read-only because {ailment}"),
-                takes_no_appends: ailment.takes_no_appends(),
+            let to_read_only = |problem: &DiskProblem| ReadOnlyMode {
+                reason: format!("{who} is read-only because {problem}"),
+                rejects_appends: problem.rejects_appends(),
             };
-            // At each look: groups that were starting at the last one are told too.
-            host.set_hold(ailment.as_ref().map(hold));
-            if health.may_begin_anew(began.elapsed(), options) {
+            // Repeated on every poll, to reach groups that were still starting during the previous one.
+            host.set_read_only(problem.as_ref().map(to_read_only));
+            if health.should_reopen(started.elapsed(), options) {
                 return;
             }
-            if ailment.is_some() {
-                // Bounded; who cannot take it now is asked again at the next look.
+            if problem.is_some() {
+                // This has a timeout. Failed transfers are retried on the next poll.
                 host.hand_over().await;
             }
         }
     }
 }
 
-/// Blocks.
-fn look(store: &Store) -> Observation {
-    let state = store.disk();
-    Observation { syncing_for: state.syncing_for, failure: state.failure, space: space(store.path()) }
+/// Samples the store's sync state and free space. Blocks.
+fn sample_disk(store: &Store) -> Observation {
+    let state = store.disk_state();
+    Observation { syncing_for: state.syncing_for, failure: state.failure, space: disk_space(store.path()) }
 }
 
-/// Blocks.
-fn space(folder: &Path) -> Option<Space> {
-    let told = statvfs(folder).ok()?;
-    let unit = told.fragment_size();
-    Some(Space { free: told.blocks_available() * unit, total: told.blocks() * unit })
+/// Returns the free and total space of the file system that contains `dir`. Blocks.
+fn disk_space(dir: &Path) -> Option<DiskSpace> {
+    let stats = statvfs(dir).ok()?;
+    let unit = stats.fragment_size();
+    Some(DiskSpace { free: stats.blocks_available() * unit, total: stats.blocks() * unit })
 }

@@ -1,5 +1,5 @@
-//! The leader's end of an append stream: requests are sent before earlier ones are answered,
-//! answers come in order, and a stream on which nothing moves is given up.
+//! The leader's side of an append stream. Requests are pipelined, responses arrive in order, and a stalled stream is
+//! aborted.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,118 +14,121 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tonic::Streaming;
 
-use crate::network::client::{describe, unreachable};
+use crate::network::client::{format_status, unreachable};
 use crate::network::pool::{GroupGeneration, Pool, PooledConnection, Purpose};
 use crate::network::throttle::Throttle;
 use crate::raft_types::Types;
 use crate::types::NodeId;
 use crate::wire::{AppendRequest, AppendResponse};
 
-type Answer = Result<StreamAppendResult<Types>, RPCError<Types>>;
+type AppendResult = Result<StreamAppendResult<Types>, RPCError<Types>>;
 
-/// Requests on their way, known to both directions of a stream.
+/// The flow control window, shared by both directions of a stream.
 struct Window {
     /// One permit for each request that may still be sent.
-    free: Semaphore,
+    permits: Semaphore,
     sent: AtomicU64,
 }
 
-/// The answering direction.
-struct Answers {
+/// The receiving half of an append stream.
+struct ResponseReader {
     pool: Arc<Pool>,
     to: NodeId,
-    loan: PooledConnection,
+    connection: PooledConnection,
     window: Arc<Window>,
     incoming: Streaming<AppendResponse>,
     received: u64,
-    /// Nothing was owed at this moment, or an answer came.
-    progress_at: Instant,
+    /// The last time that a response arrived or no request was outstanding.
+    last_progress_at: Instant,
 }
 
-/// Opens a stream and sends `input` on it, held back by the throttle of snapshots for as long as the peer `learns`. The
-/// answers end after an error.
+/// Opens an append stream and sends `input` on it. The snapshot throttle applies while the peer is a learner. The
+/// returned stream ends after its first error.
 pub(crate) async fn open_append_stream<S, L>(
     pool: Arc<Pool>,
     to: NodeId,
-    of: GroupGeneration,
+    group_generation: GroupGeneration,
     input: S,
-    learns: L,
-) -> Result<impl Stream<Item = Answer> + Send + use<S, L>, RPCError<Types>>
+    is_learner: L,
+) -> Result<impl Stream<Item = AppendResult> + Send + use<S, L>, RPCError<Types>>
 where
     S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     L: Fn() -> bool + Send + 'static,
 {
-    // Raft pauses after a failure when it is asked for the next request, and nowhere else: it is asked before anything can fail.
+    // openraft only backs off after a failure when `input` is polled, so poll it before anything can fail.
     let mut input = input.peekable();
     std::pin::Pin::new(&mut input).peek().await;
-    let mut loan = pool.get(to, Purpose::Append).map_err(unreachable)?;
-    let window = Arc::new(Window { free: Semaphore::new(pool.options.append_inflight_max), sent: AtomicU64::new(0) });
-    let request = pool.envelope(to, of).seal(requests(input, window.clone(), pool.throttle.clone(), learns));
-    let limit = Duration::from_millis(pool.options.rpc_ms + pool.options.connect_ms);
-    let incoming = match tokio::time::timeout(limit, loan.client.append(request)).await {
+    let mut connection = pool.get(to, Purpose::Append).map_err(unreachable)?;
+    let window =
+        Arc::new(Window { permits: Semaphore::new(pool.options.append_inflight_max), sent: AtomicU64::new(0) });
+    let request =
+        pool.envelope(to, group_generation).wrap(requests(input, window.clone(), pool.throttle.clone(), is_learner));
+    let timeout = Duration::from_millis(pool.options.rpc_ms + pool.options.connect_ms);
+    let incoming = match tokio::time::timeout(timeout, connection.client.append(request)).await {
         Ok(Ok(response)) => response.into_inner(),
         Ok(Err(status)) => {
-            pool.failed(&loan, &status);
-            return Err(unreachable(describe(to, &status)).into());
+            pool.report_failure(&connection, &status);
+            return Err(unreachable(format_status(to, &status)).into());
         }
-        Err(_) => return Err(unreachable(format!("node {to} did not open an append stream within {limit:?}")).into()),
+        Err(_) => return Err(unreachable(format!("node {to} did not open an append stream within {timeout:?}")).into()),
     };
-    let answers = Answers { pool, to, loan, window, incoming, received: 0, progress_at: Instant::now() };
-    Ok(stream::unfold(Some(answers), |answers| async move {
-        let mut answers = answers?;
-        match answers.next().await? {
-            Ok(answer) => Some((Ok(answer), Some(answers))),
+    let responses =
+        ResponseReader { pool, to, connection, window, incoming, received: 0, last_progress_at: Instant::now() };
+    Ok(stream::unfold(Some(responses), |responses| async move {
+        let mut responses = responses?;
+        match responses.next().await? {
+            Ok(response) => Some((Ok(response), Some(responses))),
             Err(error) => Some((Err(error), None)),
         }
     }))
 }
 
-/// Turns the requests into messages, and holds them back while too many are unanswered.
+/// Converts the requests to protobuf messages, pausing while the window is full.
 fn requests<S, L>(
     input: S,
     window: Arc<Window>,
     throttle: Arc<Throttle>,
-    learns: L,
+    is_learner: L,
 ) -> impl Stream<Item = AppendRequest> + Send + use<S, L>
 where
     S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     L: Fn() -> bool + Send + 'static,
 {
-    stream::unfold((input, window, throttle, learns), |(mut input, window, throttle, learns)| async move {
-        window.free.acquire().await.ok()?.forget();
+    stream::unfold((input, window, throttle, is_learner), |(mut input, window, throttle, is_learner)| async move {
+        window.permits.acquire().await.ok()?.forget();
         let request = AppendRequest::from(input.next().await?);
-        if learns() {
-            throttle.take(request.encoded_len()).await;
+        if is_learner() {
+            throttle.acquire_bytes(request.encoded_len()).await;
         }
         window.sent.fetch_add(1, Ordering::SeqCst);
-        Some((request, (input, window, throttle, learns)))
+        Some((request, (input, window, throttle, is_learner)))
     })
 }
 
-// === impl Answers ===
+// === impl ResponseReader ===
 
-impl Answers {
-    async fn next(&mut self) -> Option<Answer> {
-        let limit = Duration::from_millis(self.pool.options.append_progress_ms);
+impl ResponseReader {
+    async fn next(&mut self) -> Option<AppendResult> {
+        let timeout = Duration::from_millis(self.pool.options.append_progress_ms);
         loop {
-            match tokio::time::timeout(limit / 8, self.incoming.message()).await {
-                Ok(Ok(Some(answer))) => {
+            match tokio::time::timeout(timeout / 8, self.incoming.message()).await {
+                Ok(Ok(Some(response))) => {
                     self.received += 1;
-                    self.progress_at = Instant::now();
-                    self.window.free.add_permits(1);
-                    return Some(StreamAppendResult::try_from(answer).map_err(|error| unreachable(error).into()));
+                    self.last_progress_at = Instant::now();
+                    self.window.permits.add_permits(1);
+                    return Some(StreamAppendResult::try_from(response).map_err(|error| unreachable(error).into()));
                 }
                 Ok(Ok(None)) => return None,
                 Ok(Err(status)) => {
-                    self.pool.failed(&self.loan, &status);
-                    return Some(Err(unreachable(describe(self.to, &status)).into()));
+                    self.pool.report_failure(&self.connection, &status);
+                    return Some(Err(unreachable(format_status(self.to, &status)).into()));
                 }
                 Err(_) if self.window.sent.load(Ordering::SeqCst) == self.received => {
-                    // Nothing is owed: an idle stream may stay open.
-                    self.progress_at = Instant::now();
+                    // No request is outstanding, and an idle stream may stay open.
+                    self.last_progress_at = Instant::now();
                 }
-                Err(_) if self.progress_at.elapsed() > limit => {
-                    let reason = format!("node {} has not responded to appends for {limit:?}", self.to);
+                Err(_) if self.last_progress_at.elapsed() > timeout => {
+                    let reason = format!("node {} has not responded to appends for {timeout:?}", self.to);
                     return Some(Err(unreachable(reason).into()));
                 }
                 Err(_) => {}

@@ -1,6 +1,6 @@
-//! Raft's outgoing messages.
+//! Outgoing Raft RPCs.
 //!
-//! Every failure is reported as *unreachable*, which makes Raft wait before it tries again.
+//! Every failure is reported as *unreachable*, which makes openraft back off before it retries.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -32,28 +32,28 @@ use crate::types::NodeId;
 use crate::wire;
 use crate::wire::raft_client::RaftClient;
 
-/// Makes the clients of one group.
+/// Creates the RPC clients of one group.
 pub(crate) struct ClientFactory {
     pub(crate) pool: Arc<Pool>,
-    pub(crate) of: GroupGeneration,
-    /// This end of it.
+    pub(crate) group_generation: GroupGeneration,
+    /// The local replica.
     pub(crate) replica: Arc<Replica>,
-    /// Told what is answered.
+    /// Notified of acknowledged heartbeats.
     pub(crate) lease: Arc<Lease>,
 }
 
-/// One group's way to one peer.
+/// One group's RPC client for one peer.
 pub(crate) struct Client {
     pool: Arc<Pool>,
     to: NodeId,
-    of: GroupGeneration,
+    group_generation: GroupGeneration,
     replica: Arc<Replica>,
     lease: Arc<Lease>,
-    /// Heartbeats are single calls of their own.
-    heartbeats: bool,
+    /// Whether this client sends heartbeats, which use unary RPCs instead of the append stream.
+    for_heartbeats: bool,
 }
 
-/// The peer could not be asked, or did not answer as it should.
+/// The error for a peer that could not be reached or sent an invalid response.
 pub(crate) fn unreachable(reason: impl std::fmt::Display) -> Unreachable<Types> {
     Unreachable::from_string(reason)
 }
@@ -61,9 +61,9 @@ pub(crate) fn unreachable(reason: impl std::fmt::Display) -> Unreachable<Types> 
 // === impl ClientFactory ===
 
 impl ClientFactory {
-    fn client(&self, to: NodeId, heartbeats: bool) -> Client {
-        let (pool, of) = (self.pool.clone(), self.of);
-        Client { pool, to, of, replica: self.replica.clone(), lease: self.lease.clone(), heartbeats }
+    fn client(&self, to: NodeId, for_heartbeats: bool) -> Client {
+        let (pool, group_generation) = (self.pool.clone(), self.group_generation);
+        Client { pool, to, group_generation, replica: self.replica.clone(), lease: self.lease.clone(), for_heartbeats }
     }
 }
 
@@ -82,32 +82,32 @@ impl RaftNetworkFactory<Types> for ClientFactory {
 // === impl Client ===
 
 impl Client {
-    /// Makes one call on the control connection, within a time limit.
+    /// Makes a unary RPC on the control connection.
     async fn call<M, A, T, F>(
         &self,
         message: M,
-        limit: Duration,
+        timeout: Duration,
         call: impl FnOnce(RaftClient<Channel>, Request<M>) -> F,
     ) -> Result<T, RPCError<Types>>
     where
         T: TryFrom<A, Error = MissingField>,
         F: Future<Output = Result<Response<A>, Status>>,
     {
-        let request = self.pool.envelope(self.to, self.of).seal(message);
-        let loan = self.pool.get(self.to, Purpose::Control).map_err(unreachable)?;
-        match tokio::time::timeout(limit, call(loan.client.clone(), request)).await {
-            Ok(Ok(answer)) => T::try_from(answer.into_inner()).map_err(|error| unreachable(error).into()),
+        let request = self.pool.envelope(self.to, self.group_generation).wrap(message);
+        let connection = self.pool.get(self.to, Purpose::Control).map_err(unreachable)?;
+        match tokio::time::timeout(timeout, call(connection.client.clone(), request)).await {
+            Ok(Ok(response)) => T::try_from(response.into_inner()).map_err(|error| unreachable(error).into()),
             Ok(Err(status)) => {
-                self.pool.failed(&loan, &status);
-                Err(unreachable(describe(self.to, &status)).into())
+                self.pool.report_failure(&connection, &status);
+                Err(unreachable(format_status(self.to, &status)).into())
             }
-            Err(_) => Err(unreachable(format!("node {} did not respond within {limit:?}", self.to)).into()),
+            Err(_) => Err(unreachable(format!("node {} did not respond within {timeout:?}", self.to)).into()),
         }
     }
 }
 
-/// A status in one line.
-pub(crate) fn describe(to: NodeId, status: &Status) -> String {
+/// Formats a peer's gRPC error as one line.
+pub(crate) fn format_status(to: NodeId, status: &Status) -> String {
     format!("node {to}: {}: {}", status.code(), status.message())
 }
 
@@ -120,22 +120,22 @@ impl RaftNetworkV2<Types> for Client {
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
         if !rpc.entries.is_empty() {
-            // The library sends them on append streams alone, and here they would get lost.
+            // openraft only sends entries on append streams. This RPC would drop them.
             return Err(unreachable("a heartbeat must not contain entries").into());
         }
         let term = rpc.vote.leader_id.term;
-        // Before it leaves: what is answered was heard after this.
-        let sent = Instant::now();
-        let answer = self
-            .call(wire::HeartbeatRequest::from(rpc), option.hard_ttl(), |mut to, request| async move {
-                to.heartbeat(request).await
+        // Taken before sending, so the follower's lease cannot have started earlier.
+        let sent_at = Instant::now();
+        let response = self
+            .call(wire::HeartbeatRequest::from(rpc), option.hard_ttl(), |mut client, request| async move {
+                client.heartbeat(request).await
             })
             .await?;
-        // Whoever knows of a later leader promises nothing.
-        if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
-            self.lease.answered(self.to, term, sent);
+        // A follower that knows of a higher vote grants no lease.
+        if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+            self.lease.record_ack(self.to, term, sent_at);
         }
-        Ok(answer)
+        Ok(response)
     }
 
     fn stream_append<'s, S>(
@@ -146,14 +146,14 @@ impl RaftNetworkV2<Types> for Client {
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
-        if self.heartbeats {
+        if self.for_heartbeats {
             return stream_append_sequential(self, input, option);
         }
         let (replica, to) = (self.replica.clone(), self.to);
-        // What others wait for is never held back: who votes is part of every majority.
-        let learns = move || replica.tail.read().membership.is_some_and(|members| members.learners.contains(&to));
-        let answers = open_append_stream(self.pool.clone(), self.to, self.of, input, learns);
-        async move { Ok(answers.await?.boxed()) }.boxed()
+        // Only learners are throttled, because commits wait for voters.
+        let is_learner = move || replica.tail.read().membership.is_some_and(|members| members.learners.contains(&to));
+        let responses = open_append_stream(self.pool.clone(), self.to, self.group_generation, input, is_learner);
+        async move { Ok(responses.await?.boxed()) }.boxed()
     }
 
     async fn vote(
@@ -161,11 +161,9 @@ impl RaftNetworkV2<Types> for Client {
         rpc: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.call(
-            wire::VoteRequest::from(rpc),
-            option.hard_ttl(),
-            |mut to, request| async move { to.vote(request).await },
-        )
+        self.call(wire::VoteRequest::from(rpc), option.hard_ttl(), |mut client, request| async move {
+            client.vote(request).await
+        })
         .await
     }
 
@@ -174,8 +172,8 @@ impl RaftNetworkV2<Types> for Client {
         rpc: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.call(wire::VoteRequest::from(rpc), option.hard_ttl(), |mut to, request| async move {
-            to.pre_vote(request).await
+        self.call(wire::VoteRequest::from(rpc), option.hard_ttl(), |mut client, request| async move {
+            client.pre_vote(request).await
         })
         .await
     }
@@ -185,8 +183,8 @@ impl RaftNetworkV2<Types> for Client {
         req: TransferLeaderRequest<Types>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
-        self.call(wire::TransferLeaderRequest::from(req), option.hard_ttl(), |mut to, request| async move {
-            to.transfer_leader(request).await
+        self.call(wire::TransferLeaderRequest::from(req), option.hard_ttl(), |mut client, request| async move {
+            client.transfer_leader(request).await
         })
         .await
     }
@@ -201,7 +199,7 @@ impl RaftNetworkV2<Types> for Client {
         // A transfer has no deadline: it may take as long as it makes progress.
         tokio::select! {
             closed = cancel => Err(closed.into()),
-            sent = send_snapshot(&self.pool, self.to, self.of, vote, snapshot) => sent,
+            sent = send_snapshot(&self.pool, self.to, self.group_generation, vote, snapshot) => sent,
         }
     }
 }

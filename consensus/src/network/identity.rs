@@ -1,11 +1,12 @@
-//! Every call says from which cluster and node it comes, and which node, group and generation of the group it is for.
+//! The metadata on every Raft RPC: the sender's cluster and node, and the target node, group and generation (the
+//! group's count of recoveries from quorum loss).
 //!
-//! An address may have been given to another process since it was looked up, and a process may have
-//! been started with another cluster's data. Such calls are refused before anything is read from them, and so are those
-//! of a release that has no version of the protocol in common with this one.
+//! An address may have been reassigned since it was resolved, and a process may have been started with another
+//! cluster's data. Such RPCs are rejected before their messages are processed, as are RPCs from a release with no
+//! protocol version in common with this one.
 //!
-//! Where connections are secured, the sender's certificate must be that of the process which it says it is, and so must the votes in
-//! its messages: a node that is not itself any more speaks for no other one.
+//! With TLS, both the sender's certificate and the votes in its messages must match the node ID that it claims, so a
+//! compromised node cannot impersonate another.
 
 use dnc_proto::{PROTOCOL_KEY, ProtocolVersions};
 use tonic::metadata::{AsciiMetadataValue, MetadataMap};
@@ -17,52 +18,52 @@ use crate::types::{GroupId, NodeId};
 use dnc_proto::ClusterId;
 use dnc_tls::Peer;
 
-const CLUSTER: &str = "dnc-cluster";
-const FROM: &str = "dnc-from";
-const TO: &str = "dnc-to";
-const GROUP: &str = "dnc-group";
-const GENERATION: &str = "dnc-generation";
+const CLUSTER_KEY: &str = "dnc-cluster";
+const FROM_KEY: &str = "dnc-from";
+const TO_KEY: &str = "dnc-to";
+const GROUP_KEY: &str = "dnc-group";
+const GENERATION_KEY: &str = "dnc-generation";
 
-/// The envelope of a call.
+/// The addressing metadata of an RPC.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Envelope {
     pub(crate) cluster: ClusterId,
     pub(crate) from: NodeId,
     pub(crate) to: NodeId,
     pub(crate) group: GroupId,
-    /// Of the group, at the sender's.
+    /// The group's generation on the sender.
     pub(crate) generation: u64,
-    /// What the sender speaks.
+    /// The protocol versions that the sender supports.
     pub(crate) protocol: ProtocolVersions,
 }
 
-/// Who sent a call.
+/// The sender of an RPC.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Sender {
     id: NodeId,
-    /// By a certificate; in the clear its word is taken.
-    is_proven: bool,
+    /// Whether a certificate proved `id`. On a plaintext connection, the claimed ID is trusted.
+    is_authenticated: bool,
 }
 
 // === impl Sender ===
 
 impl Sender {
-    /// The sender of a call in this envelope, or why it cannot be who it says.
-    pub(crate) fn of(envelope: &Envelope, peer: Option<&Peer>, peers: &dyn Peers) -> Result<Self, Status> {
+    /// Checks the sender in `envelope` against the peer's certificate, if there is one.
+    pub(crate) fn authenticate(envelope: &Envelope, peer: Option<&Peer>, peers: &dyn Peers) -> Result<Self, Status> {
         let id = envelope.from;
         match peer {
-            Some(peer) if !peers.is(id, peer) => Err(Status::permission_denied(format!(
+            Some(peer) if !peers.matches_certificate(id, peer) => Err(Status::permission_denied(format!(
                 "the certificate of {} does not include the known host of node {id}",
                 peer.identity
             ))),
-            peer => Ok(Self { id, is_proven: peer.is_some() }),
+            peer => Ok(Self { id, is_authenticated: peer.is_some() }),
         }
     }
 
-    /// Refuses what is said in another one's name.
-    pub(crate) fn owns(&self, vote: &Vote) -> Result<(), Status> {
+    /// Rejects a vote that an authenticated sender sent on behalf of another node.
+    pub(crate) fn verify_vote(&self, vote: &Vote) -> Result<(), Status> {
         let voted_for = vote.leader_id.voted_for;
-        if self.is_proven && voted_for != self.id {
+        if self.is_authenticated && voted_for != self.id {
             return Err(Status::permission_denied(format!(
                 "node {} sent a message on behalf of node {voted_for}",
                 self.id
@@ -75,32 +76,33 @@ impl Sender {
 // === impl Envelope ===
 
 impl Envelope {
-    /// Puts a message into this envelope.
-    pub(crate) fn seal<T>(&self, message: T) -> tonic::Request<T> {
+    /// Builds a request with this envelope as its metadata.
+    pub(crate) fn wrap<T>(&self, message: T) -> tonic::Request<T> {
         let mut request = tonic::Request::new(message);
         let metadata = request.metadata_mut();
         let cluster = self.cluster.to_string();
-        metadata.insert(CLUSTER, cluster.parse().expect("hexadecimal digits are ascii"));
-        metadata.insert(FROM, AsciiMetadataValue::from(self.from));
-        metadata.insert(TO, AsciiMetadataValue::from(self.to));
-        metadata.insert(GROUP, AsciiMetadataValue::from(self.group.0));
-        metadata.insert(GENERATION, AsciiMetadataValue::from(self.generation));
+        metadata.insert(CLUSTER_KEY, cluster.parse().expect("hexadecimal digits are ascii"));
+        metadata.insert(FROM_KEY, AsciiMetadataValue::from(self.from));
+        metadata.insert(TO_KEY, AsciiMetadataValue::from(self.to));
+        metadata.insert(GROUP_KEY, AsciiMetadataValue::from(self.group.0));
+        metadata.insert(GENERATION_KEY, AsciiMetadataValue::from(self.generation));
         let protocol = self.protocol.to_string();
         metadata.insert(PROTOCOL_KEY, protocol.parse().expect("digits are ascii"));
         request
     }
 
-    /// Reads the envelope of a call that arrived at node `me` of `cluster`, or refuses it.
-    pub(crate) fn open(metadata: &MetadataMap, cluster: ClusterId, me: NodeId) -> Result<Self, Status> {
+    /// Parses a request's envelope, and checks that it is addressed to this node and cluster and has a compatible
+    /// protocol.
+    pub(crate) fn from_metadata(metadata: &MetadataMap, cluster: ClusterId, local_id: NodeId) -> Result<Self, Status> {
         let envelope = Self {
-            cluster: field(metadata, CLUSTER)?,
-            from: field(metadata, FROM)?,
-            to: field(metadata, TO)?,
-            group: GroupId(field(metadata, GROUP)?),
-            generation: field(metadata, GENERATION)?,
+            cluster: parse_field(metadata, CLUSTER_KEY)?,
+            from: parse_field(metadata, FROM_KEY)?,
+            to: parse_field(metadata, TO_KEY)?,
+            group: GroupId(parse_field(metadata, GROUP_KEY)?),
+            generation: parse_field(metadata, GENERATION_KEY)?,
             protocol: match metadata.contains_key(PROTOCOL_KEY) {
-                true => field(metadata, PROTOCOL_KEY)?,
-                false => ProtocolVersions::UNSAID,
+                true => parse_field(metadata, PROTOCOL_KEY)?,
+                false => ProtocolVersions::IMPLICIT,
             },
         };
         if envelope.cluster != cluster {
@@ -109,9 +111,11 @@ impl Envelope {
                 "this node belongs to cluster {cluster}, but the request is for cluster {theirs}"
             )));
         }
-        if envelope.to != me {
-            let meant = envelope.to;
-            return Err(Status::failed_precondition(format!("this is node {me}, but the request is for node {meant}")));
+        if envelope.to != local_id {
+            let target = envelope.to;
+            return Err(Status::failed_precondition(format!(
+                "this is node {local_id}, but the request is for node {target}"
+            )));
         }
         let common = ProtocolVersions::OURS.common(envelope.protocol);
         common.map_err(|error| Status::failed_precondition(error.to_string()))?;
@@ -119,7 +123,7 @@ impl Envelope {
     }
 }
 
-fn field<T: std::str::FromStr>(metadata: &MetadataMap, name: &str) -> Result<T, Status> {
+fn parse_field<T: std::str::FromStr>(metadata: &MetadataMap, name: &str) -> Result<T, Status> {
     metadata
         .get(name)
         .and_then(|value| value.to_str().ok())
@@ -127,9 +131,9 @@ fn field<T: std::str::FromStr>(metadata: &MetadataMap, name: &str) -> Result<T, 
         .ok_or_else(|| Status::failed_precondition(format!("the request has no valid {name}")))
 }
 
-/// The peer was reached and is the right one, but could not do what was asked. After any other
-/// error the connection is given up, and the peer's address is asked for again.
-pub(crate) fn is_answer_of_peer(code: Code) -> bool {
+/// Whether `code` means that the correct peer was reached but could not perform the request. After any other error, the
+/// connection is dropped and the peer's address is resolved again.
+pub(crate) fn is_application_error(code: Code) -> bool {
     matches!(code, Code::NotFound | Code::Aborted | Code::InvalidArgument)
 }
 
@@ -137,59 +141,69 @@ pub(crate) fn is_answer_of_peer(code: Code) -> bool {
 mod tests {
     use super::*;
 
-    const HERE: ClusterId = ClusterId(7);
+    const LOCAL_CLUSTER: ClusterId = ClusterId(7);
 
     fn envelope() -> Envelope {
-        Envelope { cluster: HERE, from: 1, to: 2, group: GroupId(3), generation: 4, protocol: ProtocolVersions::OURS }
+        Envelope {
+            cluster: LOCAL_CLUSTER,
+            from: 1,
+            to: 2,
+            group: GroupId(3),
+            generation: 4,
+            protocol: ProtocolVersions::OURS,
+        }
     }
 
     #[test]
-    fn an_envelope_survives_the_metadata() {
-        let sealed = envelope().seal(());
-        assert_eq!(Envelope::open(sealed.metadata(), HERE, 2).expect("open"), envelope());
+    fn envelope_round_trips_through_metadata() {
+        let request = envelope().wrap(());
+        assert_eq!(Envelope::from_metadata(request.metadata(), LOCAL_CLUSTER, 2).expect("valid envelope"), envelope());
     }
 
     #[test]
-    fn a_call_from_another_cluster_is_refused_with_both_ids() {
-        let sealed = envelope().seal(());
-        let refused = Envelope::open(sealed.metadata(), ClusterId(8), 2).expect_err("refused");
-        assert_eq!(refused.code(), Code::FailedPrecondition);
-        assert!(refused.message().contains(&HERE.to_string()));
-        assert!(refused.message().contains(&ClusterId(8).to_string()));
+    fn wrong_cluster_is_rejected_with_both_ids() {
+        let request = envelope().wrap(());
+        let error = Envelope::from_metadata(request.metadata(), ClusterId(8), 2).expect_err("should be rejected");
+        assert_eq!(error.code(), Code::FailedPrecondition);
+        assert!(error.message().contains(&LOCAL_CLUSTER.to_string()));
+        assert!(error.message().contains(&ClusterId(8).to_string()));
     }
 
     #[test]
-    fn a_call_for_another_node_is_refused_with_both_ids() {
-        let sealed = envelope().seal(());
-        let refused = Envelope::open(sealed.metadata(), HERE, 9).expect_err("refused");
-        assert_eq!(refused.code(), Code::FailedPrecondition);
-        assert_eq!(refused.message(), "this is node 9, but the request is for node 2");
+    fn wrong_node_is_rejected_with_both_ids() {
+        let request = envelope().wrap(());
+        let error = Envelope::from_metadata(request.metadata(), LOCAL_CLUSTER, 9).expect_err("should be rejected");
+        assert_eq!(error.code(), Code::FailedPrecondition);
+        assert_eq!(error.message(), "this is node 9, but the request is for node 2");
     }
 
     #[test]
-    fn a_call_of_a_release_that_speaks_no_version_of_ours_is_refused_with_both_ranges() {
+    fn incompatible_protocol_is_rejected_with_both_ranges() {
         let newer = ProtocolVersions::new(7, 9).expect("versions");
-        let sealed = Envelope { protocol: newer, ..envelope() }.seal(());
-        let refused = Envelope::open(sealed.metadata(), HERE, 2).expect_err("refused");
-        assert_eq!(refused.code(), Code::FailedPrecondition);
-        assert!(refused.message().contains("7-9"), "{refused}");
-        assert!(refused.message().contains(&ProtocolVersions::OURS.to_string()), "{refused}");
+        let request = Envelope { protocol: newer, ..envelope() }.wrap(());
+        let error = Envelope::from_metadata(request.metadata(), LOCAL_CLUSTER, 2).expect_err("should be rejected");
+        assert_eq!(error.code(), Code::FailedPrecondition);
+        assert!(error.message().contains("7-9"), "{error}");
+        assert!(error.message().contains(&ProtocolVersions::OURS.to_string()), "{error}");
     }
 
     #[test]
-    fn a_call_that_does_not_name_its_protocol_speaks_the_first() {
-        let mut sealed = envelope().seal(());
-        sealed.metadata_mut().remove(PROTOCOL_KEY);
-        let opened = Envelope::open(sealed.metadata(), HERE, 2).expect("open");
-        assert_eq!(opened.protocol, ProtocolVersions::UNSAID);
-        sealed.metadata_mut().insert(PROTOCOL_KEY, AsciiMetadataValue::from_static("latest"));
-        assert!(Envelope::open(sealed.metadata(), HERE, 2).is_err(), "nonsense is not taken for nothing");
+    fn missing_protocol_defaults_to_the_first_version() {
+        let mut request = envelope().wrap(());
+        request.metadata_mut().remove(PROTOCOL_KEY);
+        let parsed = Envelope::from_metadata(request.metadata(), LOCAL_CLUSTER, 2).expect("valid envelope");
+        assert_eq!(parsed.protocol, ProtocolVersions::IMPLICIT);
+        request.metadata_mut().insert(PROTOCOL_KEY, AsciiMetadataValue::from_static("latest"));
+        assert!(
+            Envelope::from_metadata(request.metadata(), LOCAL_CLUSTER, 2).is_err(),
+            "an invalid version must not count as absent"
+        );
     }
 
     #[test]
-    fn a_call_without_an_envelope_is_refused() {
-        let refused = Envelope::open(&MetadataMap::new(), HERE, 2).expect_err("refused");
-        assert_eq!(refused.code(), Code::FailedPrecondition);
-        assert!(refused.message().contains(CLUSTER));
+    fn missing_envelope_is_rejected() {
+        let error = Envelope::from_metadata(&MetadataMap::new(), LOCAL_CLUSTER, 2).expect_err("should be rejected");
+        assert_eq!(error.code(), Code::FailedPrecondition);
+        assert!(error.message().contains(CLUSTER_KEY));
     }
 }

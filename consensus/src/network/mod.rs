@@ -1,20 +1,20 @@
-//! How replicas speak to each other: one gRPC service for all groups of a process.
+//! The Raft transport: one gRPC service for all groups of a process.
 //!
-//! - [`identity`]: who calls whom, on every call, and what is refused.
-//! - [`pool`]: one connection per peer and purpose, opened when needed, resolved anew after a failure.
-//! - [`client`]: Raft's outgoing messages; [`append`] and [`send_snapshot`] are its streams.
-//! - [`throttle`]: how fast snapshots may leave.
-//! - [`service`]: the incoming ones; [`receive_snapshot`] is the long one.
+//! - [`identity`]: the sender and recipient metadata on every RPC, and its validation.
+//! - [`pool`]: one lazily opened connection per peer and purpose. Addresses are resolved again after a failure.
+//! - [`client`]: outgoing RPCs, with the streaming ones in [`append`] and [`send_snapshot`].
+//! - [`throttle`]: the rate limit for outgoing snapshots.
+//! - [`service`]: incoming RPCs, with snapshot transfers in [`receive_snapshot`].
 
 pub(crate) mod append;
 pub(crate) mod client;
 pub(crate) mod identity;
 pub(crate) mod pool;
 pub(crate) mod receive_snapshot;
-#[cfg(test)]
-mod secured_tests;
 pub(crate) mod send_snapshot;
 pub(crate) mod service;
 #[cfg(test)]
 mod tests;
 pub(crate) mod throttle;
+#[cfg(test)]
+mod tls_tests;

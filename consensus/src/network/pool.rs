@@ -11,34 +11,35 @@ use tokio::time::Instant;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::config::{HostOptions, MESSAGE_BYTES_MAX};
-use crate::network::identity::{Envelope, is_answer_of_peer};
+use crate::network::identity::{Envelope, is_application_error};
 use crate::network::throttle::Throttle;
 use crate::types::{GroupId, NodeId};
 use crate::wire::raft_client::RaftClient;
 use dnc_proto::ClusterId;
 
-/// Where other processes are.
+/// Resolves and authenticates the other processes of the cluster.
 pub trait Peers: Send + Sync + 'static {
-    /// The "host:port" of a process's Raft listener, if it is known. Asked when a connection is
-    /// opened, so again after each failure.
+    /// Returns the `host:port` of a node's Raft listener, if known. Called whenever a connection is opened, including
+    /// after each failure.
     fn address(&self, node: NodeId) -> Option<String>;
 
-    /// How connections with them are secured, and the role that all of them have; in the clear unless said otherwise.
+    /// Returns the TLS configuration for peer connections, and the role that all peers must have. Defaults to
+    /// plaintext.
     fn tls(&self) -> (Tls, Role) {
-        (Tls::clear(), Role::Node)
+        (Tls::plaintext(), Role::Node)
     }
 
-    /// Whether somebody with this certificate is that process: it names the host at which that is reached.
-    fn is(&self, node: NodeId, peer: &Peer) -> bool {
-        self.address(node).is_some_and(|address| peer.is_at(&address))
+    /// Whether `peer` is `node`, meaning that its certificate is valid for the node's host.
+    fn matches_certificate(&self, node: NodeId, peer: &Peer) -> bool {
+        self.address(node).is_some_and(|address| peer.matches_host(&address))
     }
 }
 
-/// What a connection is for. Each purpose has its own, so that heartbeats wait neither for appends
-/// nor for snapshots.
+/// The kind of traffic on a connection. Each kind has its own connection, so heartbeats never queue behind appends or
+/// snapshots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Purpose {
-    /// Heartbeats and votes: small, and late is wrong.
+    /// Heartbeats and votes, which are small and latency-sensitive.
     Control,
     /// Log entries.
     Append,
@@ -46,70 +47,71 @@ pub(crate) enum Purpose {
     Snapshot,
 }
 
-/// A group, and which generation of it speaks.
+/// A group ID and the group's generation (its count of recoveries from quorum loss).
 pub(crate) type GroupGeneration = (GroupId, u64);
 
 /// All connections of this process.
 pub(crate) struct Pool {
     pub(crate) cluster: ClusterId,
-    pub(crate) me: NodeId,
+    pub(crate) local_id: NodeId,
     pub(crate) options: HostOptions,
     pub(crate) throttle: Arc<Throttle>,
     pub(crate) peers: Arc<dyn Peers>,
     slots: Mutex<HashMap<(NodeId, Purpose), Slot>>,
 }
 
-/// A connection, or when to try again.
+/// An open connection, or the time at which to reconnect. `sequence` increases with each reconnect.
 enum Slot {
-    Open { channel: Channel, number: u64 },
-    Down { until: Instant, number: u64 },
+    Open { channel: Channel, sequence: u64 },
+    Down { until: Instant, sequence: u64 },
 }
 
-/// A connection as it was handed out.
+/// A handle to a connection from the pool.
 pub(crate) struct PooledConnection {
     pub(crate) client: RaftClient<Channel>,
     to: NodeId,
     purpose: Purpose,
-    number: u64,
+    sequence: u64,
 }
 
 // === impl Pool ===
 
 impl Pool {
-    pub(crate) fn new(cluster: ClusterId, me: NodeId, options: HostOptions, peers: Arc<dyn Peers>) -> Self {
+    pub(crate) fn new(cluster: ClusterId, local_id: NodeId, options: HostOptions, peers: Arc<dyn Peers>) -> Self {
         let throttle = Arc::new(Throttle::new());
-        Self { cluster, me, options, throttle, peers, slots: Mutex::new(HashMap::new()) }
+        Self { cluster, local_id, options, throttle, peers, slots: Mutex::new(HashMap::new()) }
     }
 
     pub(crate) fn envelope(&self, to: NodeId, (group, generation): GroupGeneration) -> Envelope {
         let protocol = ProtocolVersions::OURS;
-        Envelope { cluster: self.cluster, from: self.me, to, group, generation, protocol }
+        Envelope { cluster: self.cluster, from: self.local_id, to, group, generation, protocol }
     }
 
-    /// The connection to a peer. It is opened by its first call; an error says why it cannot be now.
+    /// Returns the connection to a peer, which connects on its first RPC. Fails during the reconnect delay, or if the
+    /// peer has no valid address.
     pub(crate) fn get(&self, to: NodeId, purpose: Purpose) -> Result<PooledConnection, String> {
         let mut slots = self.slots.lock();
-        let number = match slots.get(&(to, purpose)) {
-            Some(Slot::Open { channel, number }) => {
-                return Ok(self.lend(channel.clone(), to, purpose, *number));
+        let sequence = match slots.get(&(to, purpose)) {
+            Some(Slot::Open { channel, sequence }) => {
+                return Ok(self.make_handle(channel.clone(), to, purpose, *sequence));
             }
             Some(Slot::Down { until, .. }) if *until > Instant::now() => {
                 return Err(format!("the connection to node {to} has just failed"));
             }
-            Some(Slot::Down { number, .. }) => number + 1,
+            Some(Slot::Down { sequence, .. }) => sequence + 1,
             None => 0,
         };
         let address = self.peers.address(to).ok_or_else(|| format!("the address of node {to} is not known"))?;
         let channel = self.connect(&address)?;
-        slots.insert((to, purpose), Slot::Open { channel: channel.clone(), number });
-        Ok(self.lend(channel, to, purpose, number))
+        slots.insert((to, purpose), Slot::Open { channel: channel.clone(), sequence });
+        Ok(self.make_handle(channel, to, purpose, sequence))
     }
 
-    fn lend(&self, channel: Channel, to: NodeId, purpose: Purpose, number: u64) -> PooledConnection {
+    fn make_handle(&self, channel: Channel, to: NodeId, purpose: Purpose, sequence: u64) -> PooledConnection {
         let client = RaftClient::new(channel)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
-        PooledConnection { client, to, purpose, number }
+        PooledConnection { client, to, purpose, sequence }
     }
 
     fn connect(&self, address: &str) -> Result<Channel, String> {
@@ -127,26 +129,26 @@ impl Pool {
         Ok(tls.channel(&endpoint, role))
     }
 
-    /// A call on this connection ended with an error.
-    pub(crate) fn failed(&self, loan: &PooledConnection, status: &tonic::Status) {
-        if is_answer_of_peer(status.code()) {
+    /// Reports an RPC error. Drops the connection, unless the error came from the peer's handler.
+    pub(crate) fn report_failure(&self, connection: &PooledConnection, status: &tonic::Status) {
+        if is_application_error(status.code()) {
             return;
         }
         let mut slots = self.slots.lock();
-        // Many groups notice the same failure, and only the first counts.
-        if let Some(slot) = slots.get_mut(&(loan.to, loan.purpose))
-            && matches!(slot, Slot::Open { number, .. } if *number == loan.number)
+        // Many groups report the same failure. Only the first report counts.
+        if let Some(slot) = slots.get_mut(&(connection.to, connection.purpose))
+            && matches!(slot, Slot::Open { sequence, .. } if *sequence == connection.sequence)
         {
             let until = Instant::now() + Duration::from_millis(self.options.reconnect_ms);
-            *slot = Slot::Down { until, number: loan.number };
+            *slot = Slot::Down { until, sequence: connection.sequence };
         }
     }
 }
 
-/// Bytes that may be on their way on one stream before the receiver has taken them.
+/// The HTTP/2 flow control window of each stream.
 pub(crate) const STREAM_WINDOW_BYTES: u32 = 2 << 20;
 
-/// The same for all streams of a connection: one group that is slow must not hold up the others.
+/// The HTTP/2 flow control window of a connection. It is large so that one slow group does not block the others.
 pub(crate) const CONNECTION_WINDOW_BYTES: u32 = 32 << 20;
 
 #[cfg(test)]
@@ -156,9 +158,9 @@ mod tests {
     use super::*;
 
     #[derive(Default)]
-    struct Counted(AtomicUsize);
+    struct CountingPeers(AtomicUsize);
 
-    impl Peers for Counted {
+    impl Peers for CountingPeers {
         fn address(&self, node: NodeId) -> Option<String> {
             self.0.fetch_add(1, Ordering::SeqCst);
             (node == 2).then(|| "127.0.0.1:1".to_owned())
@@ -166,32 +168,32 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_failed_connection_is_resolved_again_once_and_not_at_once() {
-        let peers = Arc::new(Counted::default());
+    async fn failed_connection_is_resolved_again_once_after_a_delay() {
+        let peers = Arc::new(CountingPeers::default());
         let options = HostOptions { reconnect_ms: 20, ..HostOptions::default() };
         let pool = Pool::new(ClusterId(1), 1, options, peers.clone());
         let first = pool.get(2, Purpose::Control).expect("lazy");
         let second = pool.get(2, Purpose::Control).expect("lazy");
         assert_eq!(peers.0.load(Ordering::SeqCst), 1);
 
-        pool.failed(&first, &tonic::Status::not_found("no such group"));
-        pool.get(2, Purpose::Control).expect("the peer itself has answered");
+        pool.report_failure(&first, &tonic::Status::not_found("no such group"));
+        pool.get(2, Purpose::Control).expect("an application error should keep the connection");
 
         let before = Instant::now();
-        pool.failed(&first, &tonic::Status::unavailable("gone"));
+        pool.report_failure(&first, &tonic::Status::unavailable("gone"));
         while pool.get(2, Purpose::Control).is_err() {
             tokio::task::yield_now().await;
         }
         assert!(before.elapsed() >= Duration::from_millis(20));
         assert_eq!(peers.0.load(Ordering::SeqCst), 2);
 
-        pool.failed(&second, &tonic::Status::unavailable("gone"));
-        pool.get(2, Purpose::Control).expect("an old failure says nothing of the new connection");
+        pool.report_failure(&second, &tonic::Status::unavailable("gone"));
+        pool.get(2, Purpose::Control).expect("a stale failure should not drop the new connection");
     }
 
     #[tokio::test]
-    async fn an_unknown_peer_has_no_connection() {
-        let pool = Pool::new(ClusterId(1), 1, HostOptions::default(), Arc::new(Counted::default()));
+    async fn unknown_peer_has_no_connection() {
+        let pool = Pool::new(ClusterId(1), 1, HostOptions::default(), Arc::new(CountingPeers::default()));
         assert!(pool.get(3, Purpose::Append).err().is_some_and(|reason| reason.contains("node 3")));
     }
 }

@@ -1,5 +1,5 @@
-//! The follower's end of a snapshot transfer: everything is written into a new epoch, and only a
-//! complete and checked snapshot is handed to Raft. Whatever fails before leaves nothing behind.
+//! The follower's side of a snapshot transfer. The data is written to a temporary keyspace, and only a complete,
+//! verified snapshot is passed to Raft. A failed transfer leaves no data behind.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -16,23 +16,23 @@ use crate::snapshot::{SnapshotData, Spool, SpoolError, Totals};
 use crate::wire::InstallSnapshotRequest;
 use crate::wire::install_snapshot_request::Part as WirePart;
 
-/// Shows how much has come, until the transfer has ended, however it ends.
-struct Receiving<'a>(&'a Replica);
+/// Publishes the number of bytes received, and resets it on drop.
+struct ProgressGuard<'a>(&'a Replica);
 
-impl<'a> Receiving<'a> {
-    fn begin(replica: &'a Replica) -> Self {
-        replica.receiving.store(0, Ordering::Relaxed);
+impl<'a> ProgressGuard<'a> {
+    fn new(replica: &'a Replica) -> Self {
+        replica.snapshot_bytes_received.store(0, Ordering::Relaxed);
         Self(replica)
     }
 
     fn add(&self, bytes: usize) {
-        self.0.receiving.fetch_add(bytes as u64, Ordering::Relaxed);
+        self.0.snapshot_bytes_received.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 }
 
-impl Drop for Receiving<'_> {
+impl Drop for ProgressGuard<'_> {
     fn drop(&mut self) {
-        self.0.receiving.store(0, Ordering::Relaxed);
+        self.0.snapshot_bytes_received.store(0, Ordering::Relaxed);
     }
 }
 
@@ -41,35 +41,35 @@ pub(crate) async fn receive_snapshot(
     group: &Group,
     sender: Sender,
     mut parts: Streaming<InstallSnapshotRequest>,
-    limit: Duration,
+    idle_timeout: Duration,
 ) -> Result<SnapshotResponse<Types>, Status> {
-    let Some(WirePart::Header(header)) = next(&mut parts, limit).await? else {
+    let Some(WirePart::Header(header)) = next_part(&mut parts, idle_timeout).await? else {
         return Err(Status::invalid_argument("a snapshot must start with its header"));
     };
     let (vote, meta): (Vote, SnapshotMeta) =
         header.try_into().map_err(|error: MissingField| Status::invalid_argument(error.to_string()))?;
-    sender.owns(&vote)?;
+    sender.verify_vote(&vote)?;
     if group.has_applied(meta.last_log_id.as_ref().map(position)) {
-        // Sent again because the first answer was lost. Raft needs no contents to say that it has it.
-        return install(group, vote, Snapshot { meta, snapshot: SnapshotData::Built }).await;
+        // A retry after a lost response. Raft needs no data to confirm that it already has the snapshot.
+        return install(group, vote, Snapshot { meta, snapshot: SnapshotData::MetadataOnly }).await;
     }
-    let receiving = Receiving::begin(group.replica());
-    let mut spool = Spool::new(group.replica().store.epochs().begin(group.id()));
+    let progress = ProgressGuard::new(group.replica());
+    let mut spool = Spool::new(group.replica().store.epochs().create_temporary(group.id()));
     let state = loop {
-        match next(&mut parts, limit).await? {
+        match next_part(&mut parts, idle_timeout).await? {
             Some(WirePart::Chunk(chunk)) => {
-                receiving.add(chunk.pairs.len());
-                spool = write(spool, chunk.number, chunk.pairs).await?;
+                progress.add(chunk.pairs.len());
+                spool = write_chunk(spool, chunk.number, chunk.pairs).await?;
             }
             Some(WirePart::End(end)) => {
                 let totals = Totals { chunks: end.chunks, pairs: end.pairs, checksum: end.checksum };
-                break spool.finish(totals).map_err(refuse)?;
+                break spool.finish(totals).map_err(to_status)?;
             }
             Some(WirePart::Header(_)) => return Err(Status::invalid_argument("a snapshot must have only one header")),
-            None => return Err(refuse(SpoolError::Cut)),
+            None => return Err(to_status(SpoolError::MissingEnd)),
         }
     };
-    install(group, vote, Snapshot { meta, snapshot: SnapshotData::Spooled(state) }).await
+    install(group, vote, Snapshot { meta, snapshot: SnapshotData::Received(state) }).await
 }
 
 async fn install(group: &Group, vote: Vote, snapshot: Snapshot) -> Result<SnapshotResponse<Types>, Status> {
@@ -80,10 +80,13 @@ async fn install(group: &Group, vote: Vote, snapshot: Snapshot) -> Result<Snapsh
         .map_err(|fatal| Status::aborted(format!("the replica has stopped: {fatal}")))
 }
 
-async fn next(parts: &mut Streaming<InstallSnapshotRequest>, limit: Duration) -> Result<Option<WirePart>, Status> {
-    let message = tokio::time::timeout(limit, parts.message())
+async fn next_part(
+    parts: &mut Streaming<InstallSnapshotRequest>,
+    idle_timeout: Duration,
+) -> Result<Option<WirePart>, Status> {
+    let message = tokio::time::timeout(idle_timeout, parts.message())
         .await
-        .map_err(|_| Status::aborted(format!("received no snapshot data for {limit:?}")))??;
+        .map_err(|_| Status::aborted(format!("received no snapshot data for {idle_timeout:?}")))??;
     match message {
         None => Ok(None),
         Some(InstallSnapshotRequest { part: Some(part) }) => Ok(Some(part)),
@@ -93,21 +96,21 @@ async fn next(parts: &mut Streaming<InstallSnapshotRequest>, limit: Duration) ->
     }
 }
 
-/// Writes a chunk down on a thread that may wait for the disk.
-async fn write(mut spool: Spool, number: u64, pairs: Vec<u8>) -> Result<Spool, Status> {
+/// Writes a chunk on a blocking thread.
+async fn write_chunk(mut spool: Spool, number: u64, pairs: Vec<u8>) -> Result<Spool, Status> {
     let written = tokio::task::spawn_blocking(move || {
-        spool.keep_pace();
-        spool.add(number, &pairs)?;
+        spool.wait_for_backlog();
+        spool.write_chunk(number, &pairs)?;
         Ok(spool)
     });
     match written.await {
-        Ok(result) => result.map_err(refuse),
+        Ok(result) => result.map_err(to_status),
         Err(_) => Err(Status::aborted("failed to store the snapshot")),
     }
 }
 
-/// Ends a transfer. Never more than that: the replica goes on as it was.
-fn refuse(error: SpoolError) -> Status {
+/// Converts an error to the status that aborts the transfer. The replica itself is unaffected.
+fn to_status(error: SpoolError) -> Status {
     match error {
         SpoolError::Store(source) => {
             tracing::error!(error = &source as &dyn std::error::Error, "failed to store a received snapshot");

@@ -1,4 +1,4 @@
-//! The incoming side: finds the group that a call is for, and lets its replica answer.
+//! The Raft gRPC service, which routes each incoming RPC to the local replica of its group.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,11 +24,11 @@ use dnc_proto::ClusterId;
 /// The service of one process.
 pub(crate) struct Service {
     cluster: ClusterId,
-    me: NodeId,
+    local_id: NodeId,
     groups: Arc<Groups>,
     peers: Arc<dyn Peers>,
-    snapshots: Arc<Semaphore>,
-    snapshot_progress: Duration,
+    snapshot_permits: Arc<Semaphore>,
+    snapshot_idle_timeout: Duration,
 }
 
 // === impl Service ===
@@ -36,81 +36,82 @@ pub(crate) struct Service {
 impl Service {
     pub(crate) fn new(
         cluster: ClusterId,
-        me: NodeId,
+        local_id: NodeId,
         groups: Arc<Groups>,
         peers: Arc<dyn Peers>,
         options: &HostOptions,
     ) -> Self {
         Self {
             cluster,
-            me,
+            local_id,
             groups,
             peers,
-            snapshots: Arc::new(Semaphore::new(options.snapshots_inflight_max)),
-            snapshot_progress: Duration::from_millis(options.snapshot_progress_ms),
+            snapshot_permits: Arc::new(Semaphore::new(options.snapshots_inflight_max)),
+            snapshot_idle_timeout: Duration::from_millis(options.snapshot_progress_ms),
         }
     }
 
-    /// The group that a call is for, and who calls.
-    fn group<T>(&self, call: &Request<T>) -> Result<(Group, Sender), Status> {
-        let envelope = Envelope::open(call.metadata(), self.cluster, self.me)?;
-        let sender = Sender::of(&envelope, dnc_tls::peer(call.extensions()), &*self.peers)?;
-        let (me, group) = (self.me, envelope.group);
+    /// Validates a request's metadata, and returns the target group and the sender.
+    fn group<T>(&self, request: &Request<T>) -> Result<(Group, Sender), Status> {
+        let envelope = Envelope::from_metadata(request.metadata(), self.cluster, self.local_id)?;
+        let sender = Sender::authenticate(&envelope, dnc_tls::peer(request.extensions()), &*self.peers)?;
+        let (local_id, group) = (self.local_id, envelope.group);
         let running = self
             .groups
             .get(group)
-            .ok_or_else(|| Status::not_found(format!("group {group} is not running on node {me}")))?;
+            .ok_or_else(|| Status::not_found(format!("group {group} is not running on node {local_id}")))?;
         let (ours, theirs) = (running.generation(), envelope.generation);
         if ours != theirs {
-            // Whoever belongs to another generation of the group does not belong to this one, whatever its term.
+            // A recovery from quorum loss starts a new generation. Replicas of other generations are not members,
+            // regardless of their term.
             let from = envelope.from;
             return Err(Status::aborted(format!(
-                "group {group} on node {me} has generation {ours}, but the request from node {from} has \
+                "group {group} on node {local_id} has generation {ours}, but the request from node {from} has \
                  generation {theirs}"
             )));
         }
         Ok((running, sender))
     }
 
-    /// The same for calls that can end a leader's lease. A replica that has just started may have
-    /// promised an earlier leader to wait, and has forgotten it: it waits in any case. And one that was
-    /// discarded has forgotten its log: it waits until it has it again.
-    fn voting_group<T>(&self, call: &Request<T>) -> Result<(Group, Sender), Status> {
-        let (group, sender) = self.group(call)?;
+    /// Like [`Self::group`], for RPCs that can end a leader's lease. A replica that has just started may have forgotten
+    /// a lease that it granted, so it always waits that out. A replica that was discarded has lost its log, so it waits
+    /// until it has caught up.
+    fn voting_group<T>(&self, request: &Request<T>) -> Result<(Group, Sender), Status> {
+        let (group, sender) = self.group(request)?;
         if !group.may_vote() {
-            let (me, id) = (self.me, group.id());
-            let reason = format!("node {me} has just started and does not vote in elections of group {id} yet");
+            let (local_id, id) = (self.local_id, group.id());
+            let reason = format!("node {local_id} has just started and does not vote in elections of group {id} yet");
             return Err(Status::aborted(reason));
         }
         Ok((group, sender))
     }
 }
 
-// Both are answers of the peer itself: they must not end the connection, which other groups use too.
+// Both checks fail with `Aborted`, so that the sender keeps the connection, which other groups share.
 
-/// Refuses to lead where nothing new is to be written.
-fn may_lead(group: &Group) -> Result<(), Status> {
-    group.replica().store.hold().map_or(Ok(()), |hold| Err(Status::aborted(hold.why.clone())))
+/// Rejects leadership while the process is read-only.
+fn check_can_lead(group: &Group) -> Result<(), Status> {
+    group.replica().store.read_only().map_or(Ok(()), |mode| Err(Status::aborted(mode.reason.clone())))
 }
 
-/// Refuses what would fill a disk that has no room.
-fn has_room(group: &Group) -> Result<(), Status> {
-    match group.replica().store.hold().filter(|hold| hold.takes_no_appends) {
-        Some(hold) => Err(Status::aborted(hold.why.clone())),
+/// Rejects entries and snapshots while the disk cannot store them.
+fn check_can_append(group: &Group) -> Result<(), Status> {
+    match group.replica().store.read_only().filter(|mode| mode.rejects_appends) {
+        Some(mode) => Err(Status::aborted(mode.reason.clone())),
         None => Ok(()),
     }
 }
 
-fn read<M, T: TryFrom<M, Error = MissingField>>(request: Request<M>) -> Result<T, Status> {
+fn decode_request<M, T: TryFrom<M, Error = MissingField>>(request: Request<M>) -> Result<T, Status> {
     request.into_inner().try_into().map_err(|error: MissingField| Status::invalid_argument(error.to_string()))
 }
 
-fn stopped(fatal: impl std::fmt::Display) -> Status {
+fn stopped_status(fatal: impl std::fmt::Display) -> Status {
     Status::aborted(format!("the replica has stopped: {fatal}"))
 }
 
-fn reply<T, M: From<T>>(answer: Result<T, impl std::fmt::Display>) -> Result<Response<M>, Status> {
-    answer.map(|answer| Response::new(answer.into())).map_err(stopped)
+fn reply<T, M: From<T>>(response: Result<T, impl std::fmt::Display>) -> Result<Response<M>, Status> {
+    response.map(|response| Response::new(response.into())).map_err(stopped_status)
 }
 
 #[tonic::async_trait]
@@ -122,26 +123,29 @@ impl Raft for Service {
         request: Request<Streaming<wire::AppendRequest>>,
     ) -> Result<Response<Self::AppendStream>, Status> {
         let (group, sender) = self.group(&request)?;
-        has_room(&group)?;
-        let taking = group.clone();
-        // A broken stream ends the input; what was taken from it before is still answered.
-        let input = futures::stream::unfold((request.into_inner(), taking), move |(mut requests, taking)| async move {
-            let message = requests.message().await.ok()??;
-            has_room(&taking).ok()?;
-            match AppendEntriesRequest::try_from(message) {
-                Ok(request) => {
-                    sender.owns(&request.vote).ok()?;
-                    Some((request, (requests, taking)))
+        check_can_append(&group)?;
+        let stream_group = group.clone();
+        // A stream error ends the input. Requests that were already read still get responses.
+        let input = futures::stream::unfold(
+            (request.into_inner(), stream_group),
+            move |(mut requests, stream_group)| async move {
+                let message = requests.message().await.ok()??;
+                check_can_append(&stream_group).ok()?;
+                match AppendEntriesRequest::try_from(message) {
+                    Ok(request) => {
+                        sender.verify_vote(&request.vote).ok()?;
+                        Some((request, (requests, stream_group)))
+                    }
+                    Err(error) => {
+                        tracing::warn!(%error, "failed to decode an append request; closing its stream");
+                        None
+                    }
                 }
-                Err(error) => {
-                    tracing::warn!(%error, "failed to decode an append request; closing its stream");
-                    None
-                }
-            }
-        });
-        let answers = group.raft().stream_append(Box::pin(input));
-        let answers = answers.map(|answer| answer.map(wire::AppendResponse::from).map_err(stopped));
-        Ok(Response::new(answers.boxed()))
+            },
+        );
+        let responses = group.raft().stream_append(Box::pin(input));
+        let responses = responses.map(|response| response.map(wire::AppendResponse::from).map_err(stopped_status));
+        Ok(Response::new(responses.boxed()))
     }
 
     async fn heartbeat(
@@ -149,27 +153,27 @@ impl Raft for Service {
         request: Request<wire::HeartbeatRequest>,
     ) -> Result<Response<wire::HeartbeatResponse>, Status> {
         let (group, sender) = self.group(&request)?;
-        let rpc: AppendEntriesRequest<Types> = read(request)?;
-        sender.owns(&rpc.vote)?;
+        let rpc: AppendEntriesRequest<Types> = decode_request(request)?;
+        sender.verify_vote(&rpc.vote)?;
         reply(group.raft().append_entries(rpc).await)
     }
 
     async fn vote(&self, request: Request<wire::VoteRequest>) -> Result<Response<wire::VoteResponse>, Status> {
         let (group, sender) = self.voting_group(&request)?;
-        let rpc: VoteRequest<Types> = read(request)?;
-        sender.owns(&rpc.vote)?;
+        let rpc: VoteRequest<Types> = decode_request(request)?;
+        sender.verify_vote(&rpc.vote)?;
         let term = rpc.vote.leader_id.term;
-        let answer = group.raft().vote(rpc).await;
-        if answer.as_ref().is_ok_and(|answer| answer.vote_granted) {
-            group.lease().voted(term);
+        let response = group.raft().vote(rpc).await;
+        if response.as_ref().is_ok_and(|response| response.vote_granted) {
+            group.lease().record_vote(term);
         }
-        reply(answer)
+        reply(response)
     }
 
     async fn pre_vote(&self, request: Request<wire::VoteRequest>) -> Result<Response<wire::VoteResponse>, Status> {
         let (group, sender) = self.voting_group(&request)?;
-        let rpc: VoteRequest<Types> = read(request)?;
-        sender.owns(&rpc.vote)?;
+        let rpc: VoteRequest<Types> = decode_request(request)?;
+        sender.verify_vote(&rpc.vote)?;
         reply(group.raft().pre_vote(rpc).await)
     }
 
@@ -178,9 +182,9 @@ impl Raft for Service {
         request: Request<wire::TransferLeaderRequest>,
     ) -> Result<Response<wire::TransferLeaderResponse>, Status> {
         let (group, sender) = self.voting_group(&request)?;
-        may_lead(&group)?;
-        let rpc: TransferLeaderRequest<Types> = read(request)?;
-        sender.owns(rpc.from_leader())?;
+        check_can_lead(&group)?;
+        let rpc: TransferLeaderRequest<Types> = decode_request(request)?;
+        sender.verify_vote(rpc.from_leader())?;
         reply(group.raft().handle_transfer_leader(rpc).await)
     }
 
@@ -189,13 +193,13 @@ impl Raft for Service {
         request: Request<Streaming<wire::InstallSnapshotRequest>>,
     ) -> Result<Response<wire::InstallSnapshotResponse>, Status> {
         let (group, sender) = self.group(&request)?;
-        has_room(&group)?;
+        check_can_append(&group)?;
         let _permit = self
-            .snapshots
+            .snapshot_permits
             .clone()
             .try_acquire_owned()
             .map_err(|_| Status::aborted("too many snapshots are being received"))?;
-        let answer = receive_snapshot(&group, sender, request.into_inner(), self.snapshot_progress).await?;
-        Ok(Response::new(answer.into()))
+        let response = receive_snapshot(&group, sender, request.into_inner(), self.snapshot_idle_timeout).await?;
+        Ok(Response::new(response.into()))
     }
 }

@@ -1,4 +1,4 @@
-//! What a stranger, a liar or a broken connection can do to a replica: nothing.
+//! Tests that misaddressed, invalid and interrupted RPCs do not affect a replica.
 
 use std::collections::BTreeSet;
 use std::net::TcpListener;
@@ -18,7 +18,7 @@ use crate::keyspace::delete_other_epochs;
 use crate::network::identity::Envelope;
 use crate::network::pool::Peers;
 use crate::raft_types::{SnapshotMeta, StoredMembership, Vote, log_id};
-use crate::testing::{Recorder, contents, store};
+use crate::testing::{RecordingMachine, contents, store};
 use crate::types::{GroupId, LogPosition, NodeId};
 use crate::wire::install_snapshot_request::Part;
 use crate::wire::raft_client::RaftClient;
@@ -29,38 +29,38 @@ use crate::wire::{
 use dnc_proto::ClusterId;
 
 const CLUSTER: ClusterId = ClusterId(0xd0c);
-const ME: NodeId = 2;
+const LOCAL_ID: NodeId = 2;
 const GROUP: GroupId = GroupId(5);
 
-struct Nobody;
+struct NoPeers;
 
-impl Peers for Nobody {
+impl Peers for NoPeers {
     fn address(&self, _: NodeId) -> Option<String> {
         None
     }
 }
 
-/// One replica behind a real listener, and a client to lie to it with.
-struct Target {
+/// One replica behind a real listener, with a raw client for sending it arbitrary requests.
+struct TestReplica {
     host: Host,
     group: Group,
-    machine: Arc<Recorder>,
+    machine: Arc<RecordingMachine>,
     client: RaftClient<Channel>,
     started: Instant,
     options: HostOptions,
 }
 
-async fn target(folder: &TempDir) -> Target {
+async fn start_replica(dir: &TempDir) -> TestReplica {
     let options = HostOptions {
         heartbeat_ms: 50,
         election_ms_min: 200,
         election_ms_max: 400,
-        owed_ms: 400,
+        min_follower_lease_ms: 400,
         lease_ms: 500,
         ..HostOptions::default()
     };
-    let host = Host::new(store(folder), CLUSTER, ME, Arc::new(Nobody), options.clone()).expect("host");
-    let machine = Arc::new(Recorder::default());
+    let host = Host::new(store(dir), CLUSTER, LOCAL_ID, Arc::new(NoPeers), options.clone()).expect("host");
+    let machine = Arc::new(RecordingMachine::default());
     let started = Instant::now();
     let group = host.start_group(GROUP, machine.clone()).await.expect("start");
     let listener = TcpListener::bind("127.0.0.1:0").expect("listen");
@@ -68,41 +68,41 @@ async fn target(folder: &TempDir) -> Target {
     let serving = host.clone();
     tokio::spawn(async move { serving.serve(listener).await.expect("serve") });
     let channel = Endpoint::from_shared(format!("http://{address}")).expect("address").connect_lazy();
-    Target { host, group, machine, client: RaftClient::new(channel), started, options }
+    TestReplica { host, group, machine, client: RaftClient::new(channel), started, options }
 }
 
 fn envelope() -> Envelope {
-    Envelope { cluster: CLUSTER, from: 1, to: ME, group: GROUP, generation: 0, protocol: ProtocolVersions::OURS }
+    Envelope { cluster: CLUSTER, from: 1, to: LOCAL_ID, group: GROUP, generation: 0, protocol: ProtocolVersions::OURS }
 }
 
-impl Target {
+impl TestReplica {
     async fn vote(&mut self, envelope: Envelope, term: u64) -> Result<VoteResponse, Status> {
         let last = Some(LogPosition { term: 1, index: 9 }.into());
         let request = VoteRequest { vote: Some(Vote::new(term, 1).into()), last, leadership_transfer: false };
-        Ok(self.client.vote(envelope.seal(request)).await?.into_inner())
+        Ok(self.client.vote(envelope.wrap(request)).await?.into_inner())
     }
 
     async fn install(&mut self, parts: Vec<Part>) -> Result<InstallSnapshotResponse, Status> {
         let parts = parts.into_iter().map(|part| InstallSnapshotRequest { part: Some(part) });
-        let request = envelope().seal(futures::stream::iter(parts));
+        let request = envelope().wrap(futures::stream::iter(parts));
         Ok(self.client.install_snapshot(request).await?.into_inner())
     }
 
-    fn leftovers(&self) -> usize {
+    fn delete_leftover_epochs(&self) -> usize {
         let state = self.group.keyspace();
         delete_other_epochs(self.host.store().db(), GROUP, state.epoch()).expect("scan")
     }
 
     async fn stop(self) {
-        let closing = self.host.store().closing();
+        let close_watcher = self.host.store().close_watcher();
         self.host.shutdown(Duration::from_secs(5)).await;
         drop(self);
-        assert!(closing.closed(Duration::from_secs(5)).await, "the store stays open");
+        assert!(close_watcher.wait_closed(Duration::from_secs(5)).await, "the store did not close");
     }
 }
 
 fn header() -> Part {
-    let voters = openraft::Membership::new_with_defaults(vec![BTreeSet::from([1, ME])], []);
+    let voters = openraft::Membership::new_with_defaults(vec![BTreeSet::from([1, LOCAL_ID])], []);
     let meta = SnapshotMeta {
         last_log_id: Some(log_id(LogPosition { term: 1, index: 9 })),
         last_membership: StoredMembership::new(Some(log_id(LogPosition { term: 1, index: 3 })), voters),
@@ -119,7 +119,7 @@ fn chunk(number: u64, key: &[u8]) -> SnapshotChunk {
     SnapshotChunk { number, pairs }
 }
 
-fn end(chunks: &[&SnapshotChunk]) -> SnapshotEnd {
+fn end_marker(chunks: &[&SnapshotChunk]) -> SnapshotEnd {
     let mut hasher = xxhash_rust::xxh3::Xxh3::new();
     for chunk in chunks {
         hasher.update(&chunk.pairs);
@@ -129,69 +129,80 @@ fn end(chunks: &[&SnapshotChunk]) -> SnapshotEnd {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_call_for_another_cluster_node_or_group_or_in_another_protocol_is_refused() {
-    let folder = tempfile::tempdir().expect("folder");
-    let mut target = target(&folder).await;
-    let refused = target.vote(Envelope { cluster: ClusterId(1), ..envelope() }, 1).await.expect_err("refused");
-    assert_eq!(refused.code(), Code::FailedPrecondition);
-    assert!(refused.message().contains(&CLUSTER.to_string()), "{refused}");
-    assert!(refused.message().contains(&ClusterId(1).to_string()), "{refused}");
-    let refused = target.vote(Envelope { to: 3, ..envelope() }, 1).await.expect_err("refused");
-    assert_eq!(refused.code(), Code::FailedPrecondition);
-    assert_eq!(refused.message(), "this is node 2, but the request is for node 3");
+async fn misaddressed_or_incompatible_request_is_rejected() {
+    let dir = tempfile::tempdir().expect("temp dir");
+    let mut replica = start_replica(&dir).await;
+    let error =
+        replica.vote(Envelope { cluster: ClusterId(1), ..envelope() }, 1).await.expect_err("should be rejected");
+    assert_eq!(error.code(), Code::FailedPrecondition);
+    assert!(error.message().contains(&CLUSTER.to_string()), "{error}");
+    assert!(error.message().contains(&ClusterId(1).to_string()), "{error}");
+    let error = replica.vote(Envelope { to: 3, ..envelope() }, 1).await.expect_err("should be rejected");
+    assert_eq!(error.code(), Code::FailedPrecondition);
+    assert_eq!(error.message(), "this is node 2, but the request is for node 3");
     let newer = ProtocolVersions::new(8, 9).expect("versions");
-    let refused = target.vote(Envelope { protocol: newer, ..envelope() }, 1).await.expect_err("refused");
-    assert_eq!(refused.code(), Code::FailedPrecondition);
-    assert!(refused.message().contains("8-9"), "{refused}");
-    let refused = target.vote(Envelope { generation: 1, ..envelope() }, 1).await.expect_err("refused");
-    assert_eq!(refused.code(), Code::Aborted);
-    let refused = target.vote(Envelope { group: GroupId(6), ..envelope() }, 1).await.expect_err("refused");
-    assert_eq!(refused.code(), Code::NotFound);
-    target.stop().await;
+    let error = replica.vote(Envelope { protocol: newer, ..envelope() }, 1).await.expect_err("should be rejected");
+    assert_eq!(error.code(), Code::FailedPrecondition);
+    assert!(error.message().contains("8-9"), "{error}");
+    let error = replica.vote(Envelope { generation: 1, ..envelope() }, 1).await.expect_err("should be rejected");
+    assert_eq!(error.code(), Code::Aborted);
+    let error = replica.vote(Envelope { group: GroupId(6), ..envelope() }, 1).await.expect_err("should be rejected");
+    assert_eq!(error.code(), Code::NotFound);
+    replica.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_replica_that_has_just_started_votes_for_nobody_for_one_lease() {
-    let folder = tempfile::tempdir().expect("folder");
-    for life in 1..=2_u64 {
-        let mut target = target(&folder).await;
-        let lease = Duration::from_millis(target.options.lease_ms);
-        let before = target.group.status().term;
-        let mut refusals = 0;
+async fn replica_does_not_vote_for_one_lease_after_startup() {
+    let dir = tempfile::tempdir().expect("temp dir");
+    for run in 1..=2_u64 {
+        let mut replica = start_replica(&dir).await;
+        let lease = Duration::from_millis(replica.options.lease_ms);
+        let initial_term = replica.group.status().term;
+        let mut rejections = 0;
         let granted = loop {
-            let asked = Instant::now();
-            match target.vote(envelope(), 10 * life).await {
-                Err(refused) => {
-                    assert_eq!(refused.code(), Code::Aborted, "{refused}");
-                    refusals += 1;
+            let requested_at = Instant::now();
+            match replica.vote(envelope(), 10 * run).await {
+                Err(error) => {
+                    assert_eq!(error.code(), Code::Aborted, "{error}");
+                    rejections += 1;
                 }
-                Ok(answer) => {
-                    assert!(target.started.elapsed() >= lease, "voted {:?} after the start", target.started.elapsed());
-                    break answer;
+                Ok(response) => {
+                    assert!(
+                        replica.started.elapsed() >= lease,
+                        "voted {:?} after the start",
+                        replica.started.elapsed()
+                    );
+                    break response;
                 }
             }
-            if asked.duration_since(target.started) < lease / 2 {
-                assert_eq!(target.group.status().term, before, "it does not even take over the term");
-                let candidate = Some(Vote::new(10 * life, 1).into());
-                let pre_vote = envelope().seal(VoteRequest { vote: candidate, ..VoteRequest::default() });
-                assert_eq!(target.client.pre_vote(pre_vote).await.expect_err("refused").code(), Code::Aborted);
-                let transfer = envelope().seal(TransferLeaderRequest::default());
-                assert_eq!(target.client.transfer_leader(transfer).await.expect_err("refused").code(), Code::Aborted);
+            if requested_at.duration_since(replica.started) < lease / 2 {
+                assert_eq!(replica.group.status().term, initial_term, "the replica must not adopt the term");
+                let candidate = Some(Vote::new(10 * run, 1).into());
+                let pre_vote = envelope().wrap(VoteRequest { vote: candidate, ..VoteRequest::default() });
+                assert_eq!(
+                    replica.client.pre_vote(pre_vote).await.expect_err("should be rejected").code(),
+                    Code::Aborted
+                );
+                let transfer = envelope().wrap(TransferLeaderRequest::default());
+                assert_eq!(
+                    replica.client.transfer_leader(transfer).await.expect_err("should be rejected").code(),
+                    Code::Aborted
+                );
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
         };
-        assert!(refusals > 1);
+        assert!(rejections > 1);
         assert!(granted.granted);
-        target.stop().await;
+        replica.stop().await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_broken_snapshot_transfer_changes_nothing() {
-    let folder = tempfile::tempdir().expect("folder");
-    let mut target = target(&folder).await;
+async fn invalid_snapshot_transfer_changes_nothing() {
+    let dir = tempfile::tempdir().expect("temp dir");
+    let mut replica = start_replica(&dir).await;
     let (first, second) = (chunk(0, b"a"), chunk(1, b"b"));
-    let wrong = SnapshotEnd { checksum: 1, ..end(&[&first, &second]) };
+    let bad_checksum = SnapshotEnd { checksum: 1, ..end_marker(&[&first, &second]) };
     let transfers = [
         vec![],
         vec![Part::Chunk(first.clone())],
@@ -199,55 +210,59 @@ async fn a_broken_snapshot_transfer_changes_nothing() {
         vec![header(), header()],
         vec![header(), Part::Chunk(first.clone()), Part::Chunk(second.clone())],
         vec![header(), Part::Chunk(second.clone())],
-        vec![header(), Part::Chunk(first.clone()), Part::End(end(&[&first, &second]))],
-        vec![header(), Part::Chunk(first.clone()), Part::Chunk(second.clone()), Part::End(wrong)],
+        vec![header(), Part::Chunk(first.clone()), Part::End(end_marker(&[&first, &second]))],
+        vec![header(), Part::Chunk(first.clone()), Part::Chunk(second.clone()), Part::End(bad_checksum)],
     ];
     for transfer in transfers {
-        let refused = target.install(transfer.clone()).await.expect_err("refused");
-        assert_eq!(refused.code(), Code::InvalidArgument, "{transfer:?}: {refused}");
-        assert_eq!(target.leftovers(), 0);
-        assert_eq!(target.machine.seen.lock().loads, 1);
-        assert_eq!(target.group.status().failure, None);
+        let error = replica.install(transfer.clone()).await.expect_err("should be rejected");
+        assert_eq!(error.code(), Code::InvalidArgument, "{transfer:?}: {error}");
+        assert_eq!(replica.delete_leftover_epochs(), 0);
+        assert_eq!(replica.machine.recorded.lock().loads, 1);
+        assert_eq!(replica.group.status().failure, None);
     }
-    assert!(contents(&target.group.keyspace()).is_empty());
+    assert!(contents(&replica.group.keyspace()).is_empty());
 
-    let whole =
-        vec![header(), Part::Chunk(first.clone()), Part::Chunk(second.clone()), Part::End(end(&[&first, &second]))];
-    target.install(whole.clone()).await.expect("installed");
-    target.install(whole).await.expect("a repetition is accepted, and changes nothing");
-    assert_eq!(target.machine.seen.lock().loads, 2);
-    assert_eq!(contents(&target.group.keyspace()).len(), 2);
-    assert_eq!(target.group.tail().last, Some(LogPosition { term: 1, index: 9 }));
-    assert_eq!(target.group.tail().membership_at, Some(LogPosition { term: 1, index: 3 }));
-    assert_eq!(target.leftovers(), 0);
-    target.stop().await;
+    let complete = vec![
+        header(),
+        Part::Chunk(first.clone()),
+        Part::Chunk(second.clone()),
+        Part::End(end_marker(&[&first, &second])),
+    ];
+    replica.install(complete.clone()).await.expect("installed");
+    replica.install(complete).await.expect("a retry should succeed without effect");
+    assert_eq!(replica.machine.recorded.lock().loads, 2);
+    assert_eq!(contents(&replica.group.keyspace()).len(), 2);
+    assert_eq!(replica.group.tail().last, Some(LogPosition { term: 1, index: 9 }));
+    assert_eq!(replica.group.tail().membership_at, Some(LogPosition { term: 1, index: 3 }));
+    assert_eq!(replica.delete_leftover_epochs(), 0);
+    replica.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn after_a_failed_sync_a_replica_says_of_nothing_that_it_is_kept() {
-    let folder = tempfile::tempdir().expect("folder");
-    let mut target = target(&folder).await;
+async fn replica_acknowledges_nothing_after_a_failed_sync() {
+    let dir = tempfile::tempdir().expect("temp dir");
+    let mut replica = start_replica(&dir).await;
     let deadline = Instant::now() + Duration::from_secs(30);
-    while target.vote(envelope(), 10).await.is_err() {
-        assert!(Instant::now() < deadline, "its lease never ends");
+    while replica.vote(envelope(), 10).await.is_err() {
+        assert!(Instant::now() < deadline, "the startup election delay did not end");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    target.host.store().wal().fail("disk gone");
-    // Not even the vote that it gave: it is read back, and may not be on disk.
-    for life in 0..2 {
-        let refused = target.vote(envelope(), 10).await.expect_err("no vote");
-        assert_eq!(refused.code(), Code::Aborted, "{refused}");
-        let none = futures::stream::empty::<AppendRequest>();
-        let refused = target.client.append(envelope().seal(none)).await.expect_err("no entries");
-        assert_eq!(refused.code(), Code::Aborted, "{refused}");
-        assert!(refused.message().contains("disk gone"), "{refused}");
-        assert_eq!(target.install(vec![header()]).await.expect_err("no state").code(), Code::Aborted);
-        if life == 0 {
-            // Nor after it was started again in the same process.
-            target.host.stop_group(GROUP).await.expect("stop");
-            target.group = target.host.start_group(GROUP, target.machine.clone()).await.expect("start");
-            tokio::time::sleep(Duration::from_millis(target.options.lease_ms)).await;
+    replica.host.store().wal().inject_failure("disk gone");
+    // The replica does not even repeat its earlier vote, which it can read back but may not be durable.
+    for run in 0..2 {
+        let error = replica.vote(envelope(), 10).await.expect_err("the vote should fail");
+        assert_eq!(error.code(), Code::Aborted, "{error}");
+        let empty = futures::stream::empty::<AppendRequest>();
+        let error = replica.client.append(envelope().wrap(empty)).await.expect_err("the append should fail");
+        assert_eq!(error.code(), Code::Aborted, "{error}");
+        assert!(error.message().contains("disk gone"), "{error}");
+        assert_eq!(replica.install(vec![header()]).await.expect_err("the snapshot should fail").code(), Code::Aborted);
+        if run == 0 {
+            // The same applies after the group restarts within the process.
+            replica.host.stop_group(GROUP).await.expect("stop");
+            replica.group = replica.host.start_group(GROUP, replica.machine.clone()).await.expect("start");
+            tokio::time::sleep(Duration::from_millis(replica.options.lease_ms)).await;
         }
     }
-    target.stop().await;
+    replica.stop().await;
 }

@@ -1,5 +1,5 @@
-//! How many snapshots may leave this process at a time, and how fast these and the log for learners: one allowance for all
-//! together.
+//! Limits the number of concurrent outgoing snapshots, and the combined bandwidth of snapshots and log replication to
+//! learners, across all groups of a process.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,60 +9,61 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep_until};
 
-/// The lowest rate, bytes a second: below it a transfer would be taken for stuck.
-const THROTTLE_MIN: u64 = 512 << 10;
+/// Below this rate, a transfer would time out as stalled.
+const MIN_BYTES_PER_SECOND: u64 = 512 << 10;
 
-/// Transfers that send at a time. So few that at the lowest rate each has its turn before it is taken for stuck.
-const TRANSFERS_AT_ONCE: usize = 4;
+/// Low enough that, even at the minimum rate, every transfer sends a chunk before its progress timeout.
+const MAX_CONCURRENT_TRANSFERS: usize = 4;
 
-/// The allowance.
+/// The process-wide concurrency and rate limiter.
 #[derive(Debug)]
 pub(crate) struct Throttle {
-    places: Arc<Semaphore>,
-    /// Bytes a second; 0 for as many as can be sent.
+    slots: Arc<Semaphore>,
+    /// Bytes per second. 0 means unlimited.
     rate: AtomicU64,
-    /// When what was let go so far has used its time up.
-    free_at: Mutex<Option<Instant>>,
+    /// When the bytes reserved so far will have been sent at the configured rate.
+    next_send_at: Mutex<Option<Instant>>,
 }
 
 // === impl Throttle ===
 
 impl Throttle {
     pub(crate) fn new() -> Self {
-        let places = Arc::new(Semaphore::new(TRANSFERS_AT_ONCE));
-        Self { places, rate: AtomicU64::new(0), free_at: Mutex::new(None) }
+        let slots = Arc::new(Semaphore::new(MAX_CONCURRENT_TRANSFERS));
+        Self { slots, rate: AtomicU64::new(0), next_send_at: Mutex::new(None) }
     }
 
-    /// Waits until another transfer may begin. It has its place until that is dropped.
-    pub(crate) async fn begin(&self) -> OwnedSemaphorePermit {
-        self.places.clone().acquire_owned().await.expect("never closed")
+    /// Waits for a transfer slot, which is held until the permit is dropped.
+    pub(crate) async fn acquire_slot(&self) -> OwnedSemaphorePermit {
+        self.slots.clone().acquire_owned().await.expect("never closed")
     }
 
-    /// Sets the rate, bytes a second; 0 takes it away. Holds from the next part on.
-    pub(crate) fn set(&self, rate: u64) {
-        let rate = if rate == 0 { 0 } else { rate.max(THROTTLE_MIN) };
+    /// Sets the rate in bytes per second, or removes the limit with 0. Takes effect with the next message.
+    pub(crate) fn set_rate(&self, rate: u64) {
+        let rate = if rate == 0 { 0 } else { rate.max(MIN_BYTES_PER_SECOND) };
         self.rate.store(rate, Ordering::Relaxed);
     }
 
-    /// Waits until so many bytes may be sent.
-    pub(crate) async fn take(&self, bytes: usize) {
+    /// Waits until the rate allows sending `bytes`.
+    pub(crate) async fn acquire_bytes(&self, bytes: usize) {
         if let Some(until) = self.reserve(bytes, Instant::now()) {
             sleep_until(until).await;
         }
     }
 
-    /// When so many bytes may be sent, unless that is now. Their time is taken from whoever asks next.
+    /// Reserves bandwidth for `bytes` and returns when they may be sent, or `None` for immediately. Their cost delays
+    /// the next caller.
     fn reserve(&self, bytes: usize, now: Instant) -> Option<Instant> {
         let rate = self.rate.load(Ordering::Relaxed);
         if rate == 0 {
             return None;
         }
-        let used = u64::try_from(bytes).unwrap_or(u64::MAX).saturating_mul(1_000_000) / rate;
-        let mut free_at = self.free_at.lock();
-        // What was not used is not saved up.
-        let from = free_at.map_or(now, |at| at.max(now));
-        *free_at = Some(from + Duration::from_micros(used));
-        (from > now).then_some(from)
+        let cost_micros = u64::try_from(bytes).unwrap_or(u64::MAX).saturating_mul(1_000_000) / rate;
+        let mut next_send_at = self.next_send_at.lock();
+        // Unused bandwidth does not accumulate.
+        let send_at = next_send_at.map_or(now, |at| at.max(now));
+        *next_send_at = Some(send_at + Duration::from_micros(cost_micros));
+        (send_at > now).then_some(send_at)
     }
 }
 
@@ -71,30 +72,32 @@ mod tests {
     use futures::FutureExt;
 
     use super::*;
-    use crate::config::{CHUNK_BYTES_SOFT, HostOptions};
+    use crate::config::{CHUNK_BYTES_SOFT_LIMIT, HostOptions};
 
     #[test]
-    fn as_many_transfers_begin_as_the_lowest_rate_keeps_going() {
+    fn concurrency_limit_prevents_timeouts_at_the_minimum_rate() {
         let throttle = Throttle::new();
-        let mut places: Vec<_> = (0..TRANSFERS_AT_ONCE).filter_map(|_| throttle.begin().now_or_never()).collect();
-        assert_eq!(places.len(), TRANSFERS_AT_ONCE);
-        assert!(throttle.begin().now_or_never().is_none());
-        places.pop();
-        assert!(throttle.begin().now_or_never().is_some());
+        let mut slots: Vec<_> =
+            (0..MAX_CONCURRENT_TRANSFERS).filter_map(|_| throttle.acquire_slot().now_or_never()).collect();
+        assert_eq!(slots.len(), MAX_CONCURRENT_TRANSFERS);
+        assert!(throttle.acquire_slot().now_or_never().is_none());
+        slots.pop();
+        assert!(throttle.acquire_slot().now_or_never().is_some());
 
-        throttle.set(1);
+        throttle.set_rate(1);
         let start = Instant::now();
-        let turns = (0..TRANSFERS_AT_ONCE + 1).filter_map(|_| throttle.reserve(CHUNK_BYTES_SOFT, start));
-        let longest = turns.last().expect("all but the first wait") - start;
-        assert!(longest * 2 <= Duration::from_millis(HostOptions::default().snapshot_progress_ms));
+        let send_times =
+            (0..MAX_CONCURRENT_TRANSFERS + 1).filter_map(|_| throttle.reserve(CHUNK_BYTES_SOFT_LIMIT, start));
+        let longest_wait = send_times.last().expect("all but the first wait") - start;
+        assert!(longest_wait * 2 <= Duration::from_millis(HostOptions::default().snapshot_progress_ms));
     }
 
     #[test]
-    fn what_is_let_go_never_exceeds_the_rate_and_nothing_is_saved_up() {
+    fn rate_is_enforced_without_bursts_after_idling() {
         let throttle = Throttle::new();
         let start = Instant::now();
-        assert_eq!(throttle.reserve(1 << 30, start), None, "without a rate nobody waits");
-        throttle.set(1 << 20);
+        assert_eq!(throttle.reserve(1 << 30, start), None, "no delay without a rate limit");
+        throttle.set_rate(1 << 20);
         assert_eq!(throttle.reserve(1 << 20, start), None);
         assert_eq!(throttle.reserve(1 << 20, start), Some(start + Duration::from_secs(1)));
         assert_eq!(throttle.reserve(1, start), Some(start + Duration::from_secs(2)));
@@ -104,9 +107,9 @@ mod tests {
     }
 
     #[test]
-    fn a_rate_at_which_transfers_would_seem_stuck_is_raised() {
+    fn rate_below_the_minimum_is_raised() {
         let throttle = Throttle::new();
-        throttle.set(1);
+        throttle.set_rate(1);
         let start = Instant::now();
         throttle.reserve(512 << 10, start);
         assert_eq!(throttle.reserve(1, start), Some(start + Duration::from_secs(1)));

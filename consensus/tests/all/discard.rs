@@ -1,28 +1,29 @@
-//! A replica is deleted only while nothing of it runs: neither on its way up nor on its way down.
+//! Tests that a replica's data is deleted only when the replica is fully stopped, never while it is starting or
+//! stopping.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
-use crate::kit::{Cluster, GROUP, Kv, Node, PATIENCE, until};
-use dnc_consensus::{HostError, Keyspace, LogPosition, Machine, MachineError, Transition};
+use crate::kit::{Cluster, GROUP, KvMachine, Node, TIMEOUT, wait_until};
+use dnc_consensus::{HostError, Keyspace, LogPosition, MachineError, StateMachine, Transition};
 use tokio::sync::Semaphore;
 
-/// A machine that loads and applies only while its gate is open.
-struct Gated {
-    machine: Kv,
+/// A state machine whose `load` and `apply` block while its gate is closed.
+struct GatedMachine {
+    inner: KvMachine,
     gate: Semaphore,
-    waits: AtomicBool,
+    reached_gate: AtomicBool,
 }
 
-impl Gated {
-    fn shut() -> Arc<Self> {
-        Arc::new(Self { machine: Kv::default(), gate: Semaphore::new(0), waits: AtomicBool::new(false) })
+impl GatedMachine {
+    fn closed() -> Arc<Self> {
+        Arc::new(Self { inner: KvMachine::default(), gate: Semaphore::new(0), reached_gate: AtomicBool::new(false) })
     }
 
-    /// Blocks the thread that it is called on, as a slow disk does.
-    fn pass(&self) {
-        self.waits.store(true, Ordering::SeqCst);
+    /// Blocks the calling thread until the gate opens, like a slow disk.
+    fn wait_at_gate(&self) {
+        self.reached_gate.store(true, Ordering::SeqCst);
         while self.gate.available_permits() == 0 {
             std::thread::yield_now();
         }
@@ -34,80 +35,81 @@ impl Gated {
 
     fn close(&self) {
         self.gate.forget_permits(1);
-        self.waits.store(false, Ordering::SeqCst);
+        self.reached_gate.store(false, Ordering::SeqCst);
     }
 }
 
-impl Machine for Gated {
+impl StateMachine for GatedMachine {
     fn load(&self, state: &Keyspace) -> Result<(), MachineError> {
-        self.pass();
-        self.machine.load(state)
+        self.wait_at_gate();
+        self.inner.load(state)
     }
 
     fn apply(&self, command: &[u8], tx: &mut Transition<'_>) -> Result<Vec<u8>, MachineError> {
-        self.pass();
-        self.machine.apply(command, tx)
+        self.wait_at_gate();
+        self.inner.apply(command, tx)
     }
 
     fn appended(&self, at: LogPosition, command: &[u8]) {
-        self.machine.appended(at, command);
+        self.inner.appended(at, command);
     }
 
     fn truncated(&self, after_index: u64) {
-        self.machine.truncated(after_index);
+        self.inner.truncated(after_index);
     }
 
     fn applied(&self, at: LogPosition) {
-        Machine::applied(&self.machine, at);
+        StateMachine::applied(&self.inner, at);
     }
 }
 
-/// Nobody sends it anything: its leader still believes that it has all of it.
+/// Restarts the replica and asserts that it is empty. It receives no entries, because the leader still considers it up
+/// to date.
 async fn assert_empty(node: &Node) {
-    let machine = Arc::new(Kv::default());
+    let machine = Arc::new(KvMachine::default());
     let group = node.host.start_group(GROUP, machine.clone()).await.expect("start");
     assert_eq!(group.tail().last, None);
     assert!(machine.contents().is_empty());
-    assert!(!group.status().votes, "it votes only with the log that it had");
+    assert!(!group.status().can_vote, "a discarded replica must catch up before it votes");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_replica_that_is_starting_or_stopping_is_not_deleted() {
+async fn starting_or_stopping_replica_is_not_discarded() {
     let cluster = Cluster::start().await;
     let (at, _) = cluster.write("a=1").await;
-    cluster.applied(at).await;
+    cluster.wait_applied(at).await;
     let leader = cluster.leader().await;
     let node = cluster.nodes.values().find(|node| node.id != leader).expect("a follower");
     node.host.stop_group(GROUP).await.expect("stop");
 
-    // Starting: whoever waited for it has gone, and it goes on.
-    let machine = Gated::shut();
+    // While starting: startup continues even though its caller was canceled.
+    let machine = GatedMachine::closed();
     let (host, starting) = (node.host.clone(), machine.clone());
     let start = tokio::spawn(async move { host.start_group(GROUP, starting).await.map(drop) });
-    until("it loads", || machine.waits.load(Ordering::SeqCst)).await;
+    wait_until("the state machine is loading", || machine.reached_gate.load(Ordering::SeqCst)).await;
     start.abort();
     let busy = node.host.discard_group(GROUP).await;
     assert!(matches!(busy, Err(HostError::Busy(GROUP))), "{busy:?}");
     machine.open();
-    until("it runs", || node.host.group(GROUP).is_some()).await;
-    until("it has what it had", || machine.machine.applied() >= Some(at)).await;
+    wait_until("the group is running", || node.host.group(GROUP).is_some()).await;
+    wait_until("the state is restored", || machine.inner.applied() >= Some(at)).await;
 
-    // Stopping: it has a command before it yet.
+    // While stopping: a command is still being applied.
     machine.close();
     cluster.write("b=1").await;
-    until("it applies", || machine.waits.load(Ordering::SeqCst)).await;
+    wait_until("the command is being applied", || machine.reached_gate.load(Ordering::SeqCst)).await;
     let host = node.host.clone();
     let stop = tokio::spawn(async move { host.stop_group(GROUP).await });
-    until("it stops", || node.host.group(GROUP).is_none()).await;
+    wait_until("the group is stopping", || node.host.group(GROUP).is_none()).await;
     let busy = node.host.discard_group(GROUP).await;
     assert!(matches!(busy, Err(HostError::Busy(GROUP))), "{busy:?}");
     stop.abort();
     machine.open();
-    // And at last, when nothing of it runs.
+    // The discard succeeds once the replica has fully stopped.
     let started = Instant::now();
     while let Err(busy) = node.host.discard_group(GROUP).await {
         assert!(matches!(busy, HostError::Busy(GROUP)), "{busy:?}");
-        assert!(started.elapsed() < PATIENCE, "it never stopped");
+        assert!(started.elapsed() < TIMEOUT, "the group did not stop");
         tokio::task::yield_now().await;
     }
     assert_empty(node).await;
@@ -115,14 +117,14 @@ async fn a_replica_that_is_starting_or_stopping_is_not_deleted() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_replica_that_runs_is_stopped_before_it_is_deleted() {
+async fn running_replica_is_stopped_before_discard() {
     let cluster = Cluster::start().await;
     let (at, _) = cluster.write("a=1").await;
-    cluster.applied(at).await;
+    cluster.wait_applied(at).await;
     let leader = cluster.leader().await;
     let node = cluster.nodes.values().find(|node| node.id != leader).expect("a follower");
     for _ in 0..2 {
-        node.host.discard_group(GROUP).await.expect("deleted, and there is nothing to delete the second time");
+        node.host.discard_group(GROUP).await.expect("discarding is idempotent");
         assert!(node.host.group(GROUP).is_none());
     }
     assert_empty(node).await;

@@ -1,4 +1,4 @@
-//! Groups of replicas over real connections and real disks.
+//! Integration tests of Raft groups, with real connections and disks.
 
 mod cluster;
 mod discard;

@@ -1,8 +1,9 @@
-//! A block: records, encrypted under a key of their own. Its file never changes; what can be read of it is decided by its [`Key`].
+//! Blocks of audit records, each encrypted with its own key. A block's file is immutable, and its [`BlockKey`]
+//! determines which records can still be read.
 //!
-//! To let a block expire, its key is destroyed. To erase some of its records, the key is replaced by one that holds the other records
-//! itself, and of the erased ones only the hashes of their leaves. Either way no copy of the file is of use any more, and the root stays
-//! what it was.
+//! A block expires by having its key destroyed. To erase individual records, the key is replaced with a redacted one,
+//! which embeds the remaining records and only the leaf hashes of the erased ones. In both cases every copy of the file
+//! becomes unreadable, and the Merkle root does not change.
 
 use std::collections::BTreeMap;
 
@@ -11,113 +12,115 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::ByteArray;
 
 use crate::merkle::{self, Hash, Tree};
-use crate::records::{BadColumns, Record, Records, Salt};
+use crate::records::{DecodeRecordsError, Record, Records, Salt};
 
-/// What the file of a block begins with.
+/// The first bytes of a block file.
 const MAGIC: &[u8] = b"dncblk1\n";
-/// A secret serves one block, so its nonces only tell two uses apart.
-const FOR_RECORDS: [u8; 12] = [1; 12];
-const FOR_SALTS: [u8; 12] = [2; 12];
+/// Each secret is used for only one block, so fixed nonces are enough to separate its two uses.
+const RECORDS_NONCE: [u8; 12] = [1; 12];
+const SALTS_NONCE: [u8; 12] = [2; 12];
 
-/// A new block.
-pub struct Sealed {
-    /// Its file.
+/// A newly encrypted block.
+pub struct SealedBlock {
+    /// The contents of the block file.
     pub file: Vec<u8>,
-    /// What opens it.
-    pub key: Key,
-    /// The tree over its records.
+    /// The key that decrypts `file`.
+    pub key: BlockKey,
+    /// The size and root of the Merkle tree over the records.
     pub tree: Tree,
 }
 
-/// What opens a block.
+/// The key needed to read a block's records.
 #[derive(Clone, Serialize, Deserialize)]
-pub struct Key(Opening);
+pub struct BlockKey(KeyMaterial);
 
 #[derive(Clone, Serialize, Deserialize)]
-enum Opening {
-    /// Decrypts the file, and makes the salts.
+enum KeyMaterial {
+    /// Decrypts the file and derives the salts.
     Secret(#[serde(with = "serde_bytes")] [u8; 32]),
-    /// Stands in for it.
+    /// Replaces both the secret and the file after an erasure.
     Redacted {
-        /// With empty ones in the places of those that are erased.
+        /// The encoded records, with empty placeholders for the erased ones.
         #[serde(with = "serde_bytes")]
         records: Vec<u8>,
-        /// Of each record; zeros for those that are erased.
+        /// The concatenated salts of all records, zeroed for the erased ones.
         #[serde(with = "serde_bytes")]
         salts: Vec<u8>,
-        /// The hashes of their leaves, by their places.
+        /// The leaf hashes of the erased records, by row.
         erased: BTreeMap<usize, ByteArray<32>>,
     },
 }
 
-/// A block that was opened.
+/// A decrypted block.
 pub struct Block {
     records: Records,
-    key: Key,
+    key: BlockKey,
 }
 
-/// Why a block does not open.
+/// An error opening a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadBlock {
-    /// It was changed, or the key is another one's.
+pub enum OpenBlockError {
+    /// The file was modified, or the key belongs to another block.
     #[error("cannot decrypt the block: it was modified, or the key is wrong")]
-    Sealed,
-    /// It holds something else.
+    Decryption,
+    /// The plaintext does not decode as records.
     #[error(transparent)]
-    Columns(#[from] BadColumns),
+    Columns(#[from] DecodeRecordsError),
 }
 
-/// Makes a block of records, with 32 random bytes that serve nothing else.
-pub fn seal(records: &Records, secret: [u8; 32]) -> Sealed {
-    let tree = tree_of(&records.leaves(&salts(&secret, records.len())));
-    let file = [MAGIC, &encrypt(&secret, FOR_RECORDS, records.encode())].concat();
-    Sealed { file, key: Key(Opening::Secret(secret)), tree }
+/// Encrypts `records` into a block. `secret` must be random and must not be used for anything else.
+pub fn seal(records: &Records, secret: [u8; 32]) -> SealedBlock {
+    let tree = tree_from_leaves(&records.leaves(&salts(&secret, records.len())));
+    let file = [MAGIC, &encrypt(&secret, RECORDS_NONCE, records.encode())].concat();
+    SealedBlock { file, key: BlockKey(KeyMaterial::Secret(secret)), tree }
 }
 
-fn tree_of(leaves: &[Hash]) -> Tree {
+fn tree_from_leaves(leaves: &[Hash]) -> Tree {
     Tree { size: leaves.len() as u64, root: merkle::root(leaves) }
 }
 
 pub(crate) fn cipher(secret: &[u8; 32]) -> LessSafeKey {
-    LessSafeKey::new(UnboundKey::new(&AES_256_GCM, secret).expect("it has 32 bytes"))
+    LessSafeKey::new(UnboundKey::new(&AES_256_GCM, secret).expect("an AES-256 key is 32 bytes"))
 }
 
 fn encrypt(secret: &[u8; 32], nonce: [u8; 12], mut bytes: Vec<u8>) -> Vec<u8> {
     let nonce = Nonce::assume_unique_for_key(nonce);
     let sealed = cipher(secret).seal_in_place_append_tag(nonce, Aad::from(MAGIC), &mut bytes);
-    sealed.expect("a block is far below what the cipher takes");
+    sealed.expect("a block is far below the cipher's size limit");
     bytes
 }
 
-/// The cipher's key stream. Whoever is shown one salt learns nothing of the others.
-fn salts(secret: &[u8; 32], records: usize) -> Vec<Salt> {
-    encrypt(secret, FOR_SALTS, vec![0; records * size_of::<Salt>()]).as_chunks().0[..records].to_vec()
+/// Derives one salt per record from the cipher's keystream. Disclosing one salt reveals nothing about the others.
+fn salts(secret: &[u8; 32], count: usize) -> Vec<Salt> {
+    encrypt(secret, SALTS_NONCE, vec![0; count * size_of::<Salt>()]).as_chunks().0[..count].to_vec()
 }
 
-// === impl Key ===
+// === impl BlockKey ===
 
-impl Key {
-    /// As it is stored, under another key.
+impl BlockKey {
+    /// Serializes the key for storage. The caller encrypts the result with another key.
     pub fn encode(&self) -> Vec<u8> {
-        rmp_serde::to_vec_named(self).expect("memory takes all")
+        rmp_serde::to_vec_named(self).expect("writing to a Vec cannot fail")
     }
 
-    /// Reads it.
-    pub fn decode(bytes: &[u8]) -> Option<Key> {
+    /// Parses the output of [`Self::encode`]. Returns `None` if it is malformed.
+    pub fn decode(bytes: &[u8]) -> Option<BlockKey> {
         rmp_serde::from_slice(bytes).ok()
     }
 
-    /// Opens its block, unless a number is looked for that is not in it.
-    pub fn open(self, mut file: Vec<u8>, number: Option<u64>) -> Result<Option<Block>, BadBlock> {
+    /// Decrypts and decodes a block file. Returns `None` if `number` is given and no record has that phone number.
+    pub fn open(self, mut file: Vec<u8>, number: Option<u64>) -> Result<Option<Block>, OpenBlockError> {
         let records = match &self.0 {
-            Opening::Secret(_) if !file.starts_with(MAGIC) => return Err(BadBlock::Sealed),
-            Opening::Secret(secret) => {
-                let nonce = Nonce::assume_unique_for_key(FOR_RECORDS);
-                let opened = cipher(secret).open_in_place(nonce, Aad::from(MAGIC), &mut file[MAGIC.len()..]);
-                Records::decode_if(opened.map_err(|_| BadBlock::Sealed)?, number)?
+            KeyMaterial::Secret(_) if !file.starts_with(MAGIC) => return Err(OpenBlockError::Decryption),
+            KeyMaterial::Secret(secret) => {
+                let nonce = Nonce::assume_unique_for_key(RECORDS_NONCE);
+                let plaintext = cipher(secret).open_in_place(nonce, Aad::from(MAGIC), &mut file[MAGIC.len()..]);
+                Records::decode_if_contains(plaintext.map_err(|_| OpenBlockError::Decryption)?, number)?
             }
-            Opening::Redacted { records, salts, .. } => match Records::decode_if(records, number)? {
-                Some(records) if salts.len() != records.len() * size_of::<Salt>() => return Err(BadColumns.into()),
+            KeyMaterial::Redacted { records, salts, .. } => match Records::decode_if_contains(records, number)? {
+                Some(records) if salts.len() != records.len() * size_of::<Salt>() => {
+                    return Err(DecodeRecordsError.into());
+                }
                 records => records,
             },
         };
@@ -128,59 +131,61 @@ impl Key {
 // === impl Block ===
 
 impl Block {
-    /// Its records. Those that are erased are empty.
+    /// Returns all records. Erased ones are empty placeholders.
     pub fn records(&self) -> &Records {
         &self.records
     }
 
-    /// Whether a record is erased.
+    /// Returns whether the record at `row` has been erased.
     pub fn is_erased(&self, row: usize) -> bool {
-        matches!(&self.key.0, Opening::Redacted { erased, .. } if erased.contains_key(&row))
+        matches!(&self.key.0, KeyMaterial::Redacted { erased, .. } if erased.contains_key(&row))
     }
 
-    /// How many are.
-    pub fn erased(&self) -> usize {
+    /// Returns the number of erased records.
+    pub fn erased_count(&self) -> usize {
         (0..self.records.len()).filter(|row| self.is_erased(*row)).count()
     }
 
-    /// The tree over its records.
+    /// Computes the Merkle tree over the records.
     pub fn tree(&self) -> Tree {
-        tree_of(&self.leaves(&self.salts()))
+        tree_from_leaves(&self.leaves(&self.salts()))
     }
 
-    /// A record with its salt and its path; none if it is not there, or not any more.
-    pub fn show(&self, row: usize) -> Option<(Record<'_>, Salt, Vec<Hash>)> {
+    /// Returns the record at `row` with its salt and inclusion path, or `None` if it is out of range or erased.
+    pub fn disclose(&self, row: usize) -> Option<(Record<'_>, Salt, Vec<Hash>)> {
         let record = self.records.iter().nth(row).filter(|_| !self.is_erased(row))?;
         let salts = self.salts();
         let leaves = self.leaves(&salts);
         let subtrees = merkle::inclusion(row as u64, leaves.len() as u64).into_iter();
-        let path = subtrees.map(|some| merkle::root(&leaves[some.start as usize..some.end as usize]));
+        let path = subtrees.map(|range| merkle::root(&leaves[range.start as usize..range.end as usize]));
         Some((record, salts[row], path.collect()))
     }
 
-    /// The key that opens all but the records of a number, and how many records are erased by it in all.
-    pub fn without(&self, number: u64) -> (Key, usize) {
+    /// Returns a replacement key that omits the records of the phone number `number`, and the total count of erased
+    /// records, including earlier erasures.
+    pub fn redact(&self, number: u64) -> (BlockKey, usize) {
         let mut salts = self.salts();
         let leaves = self.leaves(&salts);
-        let goes = |row: &usize| self.is_erased(*row) || self.records.row(*row).0 == number;
-        let erased: BTreeMap<_, _> = (0..leaves.len()).filter(goes).map(|row| (row, leaves[row].into())).collect();
+        let should_erase = |row: &usize| self.is_erased(*row) || self.records.row(*row).0 == number;
+        let erased: BTreeMap<_, _> =
+            (0..leaves.len()).filter(should_erase).map(|row| (row, leaves[row].into())).collect();
         erased.keys().for_each(|row| salts[*row] = Salt::default());
-        let left = |(row, record)| if erased.contains_key(&row) { Record::default() } else { record };
-        let records = self.records.iter().enumerate().map(left).collect::<Records>().encode();
+        let blank_if_erased = |(row, record)| if erased.contains_key(&row) { Record::default() } else { record };
+        let records = self.records.iter().enumerate().map(blank_if_erased).collect::<Records>().encode();
         let count = erased.len();
-        (Key(Opening::Redacted { records, salts: salts.concat(), erased }), count)
+        (BlockKey(KeyMaterial::Redacted { records, salts: salts.concat(), erased }), count)
     }
 
     fn salts(&self) -> Vec<Salt> {
         match &self.key.0 {
-            Opening::Secret(secret) => salts(secret, self.records.len()),
-            Opening::Redacted { salts, .. } => salts.as_chunks().0.to_vec(),
+            KeyMaterial::Secret(secret) => salts(secret, self.records.len()),
+            KeyMaterial::Redacted { salts, .. } => salts.as_chunks().0.to_vec(),
         }
     }
 
     fn leaves(&self, salts: &[Salt]) -> Vec<Hash> {
         let mut leaves = self.records.leaves(salts);
-        if let Opening::Redacted { erased, .. } = &self.key.0 {
+        if let KeyMaterial::Redacted { erased, .. } = &self.key.0 {
             erased.range(..leaves.len()).for_each(|(row, hash)| leaves[*row] = **hash);
         }
         leaves
@@ -194,54 +199,57 @@ mod tests {
     use super::*;
     use crate::records::tests::any_records;
 
-    fn opened(key: &Key, file: &[u8]) -> Block {
-        let key = Key::decode(&key.encode()).expect("a key");
-        key.open(file.to_vec(), None).expect("opens").expect("nothing was looked for")
+    fn open_block(key: &BlockKey, file: &[u8]) -> Block {
+        let key = BlockKey::decode(&key.encode()).expect("valid key");
+        key.open(file.to_vec(), None).expect("the block should open").expect("no number filter was given")
     }
 
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(24))]
 
         #[test]
-        fn erased_records_are_gone_and_all_others_are_shown_under_the_same_root(records in any_records()) {
-            let Sealed { file, mut key, tree } = seal(&records, [7; 32]);
-            let gone = [12_015_550_100, 12_015_550_101];
-            for number in gone {
-                key = opened(&key, &file).without(number).0;
+        fn erasure_keeps_root_and_proofs_of_other_records(records in any_records()) {
+            let SealedBlock { file, mut key, tree } = seal(&records, [7; 32]);
+            let erased_numbers = [12_015_550_100, 12_015_550_101];
+            for number in erased_numbers {
+                key = open_block(&key, &file).redact(number).0;
             }
-            let block = opened(&key, &file);
+            let block = open_block(&key, &file);
             prop_assert_eq!(block.tree(), tree);
-            for (row, before) in records.iter().enumerate() {
-                let shown = block.show(row);
-                prop_assert_eq!(shown.is_none(), gone.contains(&before.number));
-                if let Some((record, salt, path)) = shown {
-                    prop_assert!(record == before && tree.includes(row as u64, &record.leaf(&salt), &path));
+            for (row, original) in records.iter().enumerate() {
+                let disclosed = block.disclose(row);
+                prop_assert_eq!(disclosed.is_none(), erased_numbers.contains(&original.number));
+                if let Some((record, salt, path)) = disclosed {
+                    prop_assert!(record == original && tree.includes(row as u64, &record.leaf(&salt), &path));
                 }
             }
         }
     }
 
     #[test]
-    fn the_key_after_an_erasure_holds_neither_the_secret_nor_anything_of_the_records() {
-        let person = Record { number: 7, id: "call-of-zebedee", outcome: "their opt-out", ..Record::default() };
-        let records: Records = [Record { number: 8, ..Record::default() }, person].into_iter().collect();
-        let Sealed { file, key, .. } = seal(&records, [7; 32]);
-        let before = opened(&key, &file);
-        let (salt, (key, erased)) = (before.show(1).expect("there").1, before.without(7));
+    fn redacted_key_leaks_neither_secret_nor_erased_records() {
+        let personal = Record { number: 7, id: "call-of-zebedee", outcome: "their opt-out", ..Record::default() };
+        let records: Records = [Record { number: 8, ..Record::default() }, personal].into_iter().collect();
+        let SealedBlock { file, key, .. } = seal(&records, [7; 32]);
+        let original = open_block(&key, &file);
+        let (salt, (key, erased)) = (original.disclose(1).expect("row 1 exists").1, original.redact(7));
         let stored = key.encode();
         assert!(!stored.windows(16).any(|part| part == salt || part == [7; 16]));
-        let left = opened(&key, &file);
-        assert_eq!((erased, left.erased(), left.records().iter().nth(1)), (1, 1, Some(Record::default())));
-        assert!(!left.records().outcomes().concat().contains("opt-out"));
+        let redacted = open_block(&key, &file);
+        assert_eq!(
+            (erased, redacted.erased_count(), redacted.records().iter().nth(1)),
+            (1, 1, Some(Record::default()))
+        );
+        assert!(!redacted.records().outcomes().concat().contains("opt-out"));
     }
 
     #[test]
-    fn a_changed_file_does_not_open() {
-        let Sealed { file, key, .. } = seal(&[Record::default()].into_iter().collect(), [7; 32]);
-        for at in 0..file.len() {
-            let mut changed = file.clone();
-            changed[at] ^= 1;
-            assert_eq!(key.clone().open(changed, None).err(), Some(BadBlock::Sealed), "byte {at}");
+    fn tampered_file_fails_to_open() {
+        let SealedBlock { file, key, .. } = seal(&[Record::default()].into_iter().collect(), [7; 32]);
+        for offset in 0..file.len() {
+            let mut tampered = file.clone();
+            tampered[offset] ^= 1;
+            assert_eq!(key.clone().open(tampered, None).err(), Some(OpenBlockError::Decryption), "byte {offset}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Checkpoints (C2SP `tlog-checkpoint`): the size and the root of a log, signed by it and by witnesses.
+//! Checkpoints (C2SP `tlog-checkpoint`): a log's size and root hash, signed by the log and cosigned by witnesses.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use crate::merkle::Tree;
 use crate::note::{PublicKey, SigningKey};
 use crate::text;
 
-/// A checkpoint that its log has signed.
+/// A checkpoint with a valid signature from its log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Checkpoint {
     tree: Tree,
@@ -14,66 +14,67 @@ pub struct Checkpoint {
     signatures: String,
 }
 
-/// Text that is no checkpoint of a log.
+/// An error parsing or verifying a checkpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadCheckpoint {
-    /// It is none at all.
+pub enum CheckpointError {
+    /// The text is not in the checkpoint format.
     #[error("malformed checkpoint")]
-    Form,
-    /// It names another log.
+    Malformed,
+    /// The origin line names a different log.
     #[error("the checkpoint and the key belong to different logs")]
-    OtherLog,
-    /// It was changed, or somebody else has made it.
+    WrongLog,
+    /// The checkpoint was modified, or signed with a different key.
     #[error("the checkpoint is not signed by the log's key")]
-    Signature,
+    InvalidSignature,
 }
 
 // === impl Checkpoint ===
 
 impl Checkpoint {
-    /// Signs a tree.
+    /// Creates a checkpoint for `tree`, signed with the log's key.
     pub fn sign(tree: Tree, key: &SigningKey) -> Checkpoint {
         let body = format!("{}\n{}\n{}\n", key.public().name(), tree.size, text::encode(&tree.root));
         Checkpoint { tree, signatures: key.sign(&body), body }
     }
 
-    /// Reads a checkpoint of the log that has this key.
-    pub fn open(note: &str, key: &PublicKey) -> Result<Checkpoint, BadCheckpoint> {
-        let end = note.find("\n\n").ok_or(BadCheckpoint::Form)?;
+    /// Parses a checkpoint and verifies it against the log's public key.
+    pub fn open(note: &str, key: &PublicKey) -> Result<Checkpoint, CheckpointError> {
+        let end = note.find("\n\n").ok_or(CheckpointError::Malformed)?;
         let (body, signatures) = (&note[..=end], &note[end + 2..]);
         let mut lines = body.split('\n');
         let (origin, size, root) =
-            (lines.next(), lines.next().and_then(text::number), lines.next().and_then(text::array));
-        let tree = size.zip(root).map(|(size, root)| Tree { size, root }).ok_or(BadCheckpoint::Form)?;
+            (lines.next(), lines.next().and_then(text::parse_decimal), lines.next().and_then(text::decode_array));
+        let tree = size.zip(root).map(|(size, root)| Tree { size, root }).ok_or(CheckpointError::Malformed)?;
         if origin != Some(key.name()) {
-            return Err(BadCheckpoint::OtherLog);
+            return Err(CheckpointError::WrongLog);
         }
         if !key.has_signed(body, signatures) {
-            return Err(BadCheckpoint::Signature);
+            return Err(CheckpointError::InvalidSignature);
         }
         Ok(Checkpoint { tree, body: body.into(), signatures: signatures.into() })
     }
 
-    /// The tree that it vouches for.
+    /// Returns the signed size and root hash.
     pub fn tree(&self) -> Tree {
         self.tree
     }
 
-    /// When a witness has signed it, seconds since 1970, if it has.
+    /// Returns the Unix time in seconds at which `witness` cosigned the checkpoint, or `None` if it has not.
     pub fn witnessed_by(&self, witness: &PublicKey) -> Option<u64> {
-        witness.has_cosigned(&self.body, &self.signatures)
+        witness.cosignature_time(&self.body, &self.signatures)
     }
 
-    /// Signs it as a witness; the line that was added.
+    /// Adds a witness cosignature and returns its signature line.
     pub fn cosign(&mut self, witness: &SigningKey, time: u64) -> String {
         let line = witness.cosign(&self.body, time);
         self.signatures.push_str(&line);
         line
     }
 
-    /// Takes a witness's signature from what it has answered. Whether there was one.
-    pub fn take_cosignature(&mut self, witness: &PublicKey, lines: &str) -> bool {
-        let line = lines.split_inclusive('\n').find(|line| witness.has_cosigned(&self.body, line).is_some());
+    /// Adds the first valid cosignature by `witness` in `lines`, the witness's response. Returns `false` if there is
+    /// none.
+    pub fn add_cosignature(&mut self, witness: &PublicKey, lines: &str) -> bool {
+        let line = lines.split_inclusive('\n').find(|line| witness.cosignature_time(&self.body, line).is_some());
         self.signatures.extend(line);
         line.is_some()
     }
@@ -91,15 +92,15 @@ mod tests {
     use crate::note::Role;
 
     #[test]
-    fn a_checkpoint_opens_with_its_key_unless_any_bit_is_changed() {
-        let key = SigningKey::new("log", Role::Log, &[1; 32]).expect("a name");
+    fn checkpoint_round_trips_and_detects_any_bit_flip() {
+        let key = SigningKey::new("log", Role::Log, &[1; 32]).expect("valid name");
         let checkpoint = Checkpoint::sign(Tree { size: 20, root: [9; 32] }, &key);
         let note = checkpoint.to_string();
         assert_eq!(Checkpoint::open(&note, key.public()), Ok(checkpoint));
         for bit in 0..note.len() * 8 {
-            let mut changed = note.clone().into_bytes();
-            changed[bit / 8] ^= 1 << (bit % 8);
-            assert!(Checkpoint::open(&String::from_utf8_lossy(&changed), key.public()).is_err(), "bit {bit}");
+            let mut tampered = note.clone().into_bytes();
+            tampered[bit / 8] ^= 1 << (bit % 8);
+            assert!(Checkpoint::open(&String::from_utf8_lossy(&tampered), key.public()).is_err(), "bit {bit}");
         }
     }
 }

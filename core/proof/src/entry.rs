@@ -1,5 +1,5 @@
-//! The entries of the log, each a line of JSON. They hold no number and nothing else of a person, so the log can be kept for good and
-//! shown to anybody.
+//! Audit log entries, each one line of JSON. They contain no phone numbers or other personal data, so the log can be
+//! kept permanently and shared with anyone.
 
 use std::fmt;
 use std::str::FromStr;
@@ -11,112 +11,112 @@ use serde::{Deserialize, Serialize};
 use crate::merkle::Hash;
 use crate::text;
 
-/// One entry.
+/// One entry of the audit log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// When it was added.
+    /// When the entry was appended.
     pub at: Timestamp,
-    /// What it says.
+    /// The event that the entry records.
     #[serde(flatten)]
-    pub says: Statement,
+    pub statement: Statement,
 }
 
-/// What an entry says.
+/// The event that a log entry records.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum Statement {
-    /// A cluster records into this log from here on.
+    /// A cluster started writing to this log.
     Opened {
-        /// Its id.
+        /// The cluster ID.
         cluster: String,
     },
-    /// There is a block of records.
+    /// A block of records was archived.
     Block(BlockEntry),
     /// Records are missing.
     Gap(Gap),
-    /// A router that was silent has brought all that it had: there is no gap.
+    /// A router that had stopped reporting has delivered all its records, so the gap reported for it is closed.
     Resumed {
-        /// Which run of it.
+        /// The router's run ID, as in [`Gap::run`].
         run: String,
     },
-    /// Records of a block are made unreadable.
+    /// Some records of a block were erased.
     Erased {
-        /// The index of its entry.
+        /// The log index of the block's entry.
         block: u64,
-        /// How many of its records are erased, earlier erasures included.
+        /// The number of erased records in the block, including earlier erasures.
         records: u64,
-        /// Whose key has asked for it.
+        /// The API key that requested the erasure.
         by: String,
     },
-    /// The blocks of a day that are in the log by now are deleted, because their time is over.
-    Expired(Shelf),
-    /// Something that a later release says.
+    /// The partition's blocks logged so far were deleted at the end of their retention period.
+    Expired(Partition),
+    /// An entry type introduced by a later release.
     #[serde(other)]
     Other,
 }
 
-/// Blocks that lie together, and expire together.
+/// The blocks of one tenant, day and record kind, which are stored together and expire together.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Shelf {
+pub struct Partition {
     /// The tenant's name, or [`CLUSTER`].
     pub tenant: String,
-    /// The day of their records, UTC.
+    /// The UTC date of the records.
     pub day: Date,
-    /// What their records are of.
-    pub kind: Kind,
+    /// The kind of the records.
+    pub kind: RecordKind,
 }
 
-/// In place of a tenant, for what is about the whole cluster. No tenant can have this name.
+/// The pseudo-tenant for cluster-wide records. It is not a valid tenant name.
 pub const CLUSTER: &str = "_cluster";
 
-/// What records are of.
+/// The category of an audit record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Kind {
-    /// Numbers that were asked about, and the answers.
+pub enum RecordKind {
+    /// Checked phone numbers and their results.
     Checks,
-    /// What was changed, and who has read the log.
+    /// Changes, and reads of the audit log itself.
     Changes,
     /// Calls that were made.
     Calls,
 }
 
-/// What the log says of a block.
+/// The log entry for an archived block.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlockEntry {
-    /// Where it lies.
+    /// The partition that contains the block.
     #[serde(flatten)]
-    pub shelf: Shelf,
-    /// Its records.
+    pub partition: Partition,
+    /// The number of records.
     pub records: u64,
-    /// The root of the tree over them.
+    /// The Merkle root of the records.
     #[serde(with = "text")]
     pub root: Hash,
-    /// SHA-256 of its file: by this it is verified without its key.
+    /// The SHA-256 of the block file, so that the file can be verified without its key.
     #[serde(with = "text")]
     pub sha256: Hash,
 }
 
-/// Records of a router that are not in the log.
+/// A range of a router's records that is missing from the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gap {
-    /// Why.
-    pub cause: Cause,
-    /// The router.
+    /// Why the records are missing.
+    pub cause: GapCause,
+    /// The router that produced the records.
     pub router: String,
-    /// Names its time from one start to the next. The records of a run are counted from 0.
+    /// Identifies one lifetime of the router process. The records of a run are numbered from 0.
     pub run: String,
-    /// When the first of them can have been made.
+    /// The earliest possible time of a missing record.
     pub from: Timestamp,
-    /// When the last of them can have been made, if that is known.
+    /// The latest possible time of a missing record, if known.
     pub until: Option<Timestamp>,
-    /// How many records of the run came before them.
+    /// The number of records in the run before the gap.
     pub after: u64,
-    /// How many they are, if that is known.
+    /// The number of missing records, if known.
     pub records: Option<u64>,
 }
 
-/// Values of [`Gap::run`] for gaps of the whole cluster, which have no router. Their cause is [`Cause::Lost`].
+/// Values of [`Gap::run`] for cluster-wide gaps, which have no router. Their cause is [`GapCause::Lost`].
 pub mod whole_cluster {
     /// Another cluster took the archive over.
     pub const TAKE_OVER: &str = "take_over";
@@ -129,67 +129,67 @@ pub mod whole_cluster {
 /// Why records are missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Cause {
-    /// The router has fallen silent without saying that it ends. It may have answered checks until then.
+pub enum GapCause {
+    /// The router stopped reporting without a clean shutdown. It may have served more checks before it stopped.
     Silent,
-    /// The router had no room left for records that the nodes did not take.
+    /// The router's buffer overflowed while the nodes were not accepting records.
     Dropped,
-    /// They were replicated, and their shard was recovered without them.
+    /// The records were replicated, but their shard was recovered without them.
     Lost,
 }
 
-/// Text that names no kind.
+/// An error parsing a [`RecordKind`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("must be checks, changes or calls")]
-pub struct UnknownKind;
+pub struct ParseRecordKindError;
 
 // === impl Entry ===
 
 impl Entry {
-    /// As the log holds it.
+    /// Serializes the entry as it is stored in the log.
     pub fn encode(&self) -> String {
-        serde_json::to_string(self).expect("texts and numbers are JSON")
+        serde_json::to_string(self).expect("strings and numbers always serialize")
     }
 
-    /// Reads what the log holds.
+    /// Parses a stored entry. Returns `None` if it is malformed.
     pub fn decode(bytes: &[u8]) -> Option<Entry> {
         serde_json::from_slice(bytes).ok()
     }
 }
 
-// === impl Kind ===
+// === impl RecordKind ===
 
-impl Kind {
-    /// All of them.
-    pub const ALL: [Kind; 3] = [Kind::Checks, Kind::Changes, Kind::Calls];
+impl RecordKind {
+    /// Every record kind.
+    pub const ALL: [RecordKind; 3] = [RecordKind::Checks, RecordKind::Changes, RecordKind::Calls];
 
-    /// The word for it.
+    /// Returns the serialized name.
     pub fn as_str(self) -> &'static str {
         match self {
-            Kind::Checks => "checks",
-            Kind::Changes => "changes",
-            Kind::Calls => "calls",
+            RecordKind::Checks => "checks",
+            RecordKind::Changes => "changes",
+            RecordKind::Calls => "calls",
         }
     }
 }
 
-impl FromStr for Kind {
-    type Err = UnknownKind;
+impl FromStr for RecordKind {
+    type Err = ParseRecordKindError;
 
-    fn from_str(word: &str) -> Result<Kind, UnknownKind> {
-        Kind::ALL.into_iter().find(|kind| kind.as_str() == word).ok_or(UnknownKind)
+    fn from_str(name: &str) -> Result<RecordKind, ParseRecordKindError> {
+        RecordKind::ALL.into_iter().find(|kind| kind.as_str() == name).ok_or(ParseRecordKindError)
     }
 }
 
 // === impl Gap ===
 
-impl Cause {
-    /// The word for it.
+impl GapCause {
+    /// Returns the serialized name.
     pub fn as_str(self) -> &'static str {
         match self {
-            Cause::Silent => "silent",
-            Cause::Dropped => "dropped",
-            Cause::Lost => "lost",
+            GapCause::Silent => "silent",
+            GapCause::Dropped => "dropped",
+            GapCause::Lost => "lost",
         }
     }
 }
@@ -199,32 +199,32 @@ impl fmt::Display for Gap {
         let Gap { router, from, after, .. } = self;
         let (records, until) = (self.records.unwrap_or_default(), self.until.unwrap_or(*from));
         match self.cause {
-            Cause::Silent => write!(
+            GapCause::Silent => write!(
                 f,
                 "router {router} stopped reporting: its {after} records up to {from} are in the log, and any \
                  later ones are missing"
             ),
-            Cause::Dropped => write!(
+            GapCause::Dropped => write!(
                 f,
                 "router {router} dropped {records} records from {from} to {until} because its buffer was full"
             ),
-            Cause::Lost if self.run == whole_cluster::TAKE_OVER => write!(
+            GapCause::Lost if self.run == whole_cluster::TAKE_OVER => write!(
                 f,
                 "a new cluster took over the archive: records from {from} to {until} that the previous cluster had not \
                  archived are missing"
             ),
-            Cause::Lost if self.run == whole_cluster::OLDER_COPY => write!(
+            GapCause::Lost if self.run == whole_cluster::OLDER_COPY => write!(
                 f,
                 "the archive was replaced by an older copy, and a new log with a new key continues it: records from \
                  {from} to {until} are missing"
             ),
-            Cause::Lost if self.run == whole_cluster::NEW_ARCHIVE => {
+            GapCause::Lost if self.run == whole_cluster::NEW_ARCHIVE => {
                 write!(
                     f,
                     "records before {until} are in an earlier log of {after} entries, which is not in this archive"
                 )
             }
-            Cause::Lost => {
+            GapCause::Lost => {
                 write!(f, "{records} records of router {router} from {from} to {until} were lost with a shard")
             }
         }
@@ -236,13 +236,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_entry_is_one_flat_object_and_one_of_a_later_release_is_passed_over() {
-        let shelf = Shelf { tenant: "acme".into(), day: jiff::civil::date(2026, 12, 21), kind: Kind::Checks };
-        let entry = Entry { at: Timestamp::UNIX_EPOCH, says: Statement::Expired(shelf) };
+    fn entry_is_flat_json_and_unknown_type_decodes_as_other() {
+        let partition =
+            Partition { tenant: "acme".into(), day: jiff::civil::date(2026, 12, 21), kind: RecordKind::Checks };
+        let entry = Entry { at: Timestamp::UNIX_EPOCH, statement: Statement::Expired(partition) };
         let line =
             r#"{"at":"1970-01-01T00:00:00Z","type":"expired","tenant":"acme","day":"2026-12-21","kind":"checks"}"#;
         assert_eq!((entry.encode().as_str(), Entry::decode(line.as_bytes())), (line, Some(entry)));
-        let later = Entry::decode(line.replace("expired", "timestamped").as_bytes());
-        assert_eq!(later.map(|entry| entry.says), Some(Statement::Other));
+        let unknown = Entry::decode(line.replace("expired", "timestamped").as_bytes());
+        assert_eq!(unknown.map(|entry| entry.statement), Some(Statement::Other));
     }
 }

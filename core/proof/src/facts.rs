@@ -1,105 +1,106 @@
-//! What a record says, besides its time, its number and its id: who asked, and what came of it.
+//! The context (who made the request) and the outcome (its result) of an audit record.
 //!
-//! Each is a JSON object that many records share. Records commit to its text, so a later release can add fields.
+//! Each is a JSON object shared by many records. A record's hash covers the JSON text as written, so a later release
+//! can add fields.
 
 use std::collections::BTreeMap;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-/// Who asked, and where. What is empty is left out.
+/// Who made a request, and through which router and API. Empty fields are not serialized.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Context {
-    /// Their API key or token.
-    #[serde(skip_serializing_if = "is_nothing")]
+    /// Identifies the client's API key or token.
+    #[serde(skip_serializing_if = "is_default")]
     pub key: String,
-    /// Who they say they are.
-    #[serde(skip_serializing_if = "is_nothing")]
+    /// The client's self-reported identity.
+    #[serde(skip_serializing_if = "is_default")]
     pub checked_by: String,
-    /// For which brand.
-    #[serde(skip_serializing_if = "is_nothing")]
+    /// The brand that the request was made for.
+    #[serde(skip_serializing_if = "is_default")]
     pub brand: String,
-    /// Of which campaign.
-    #[serde(skip_serializing_if = "is_nothing")]
+    /// The campaign that the request was made for.
+    #[serde(skip_serializing_if = "is_default")]
     pub campaign: String,
-    /// The router that answered.
-    #[serde(skip_serializing_if = "is_nothing")]
+    /// The router that served the request.
+    #[serde(skip_serializing_if = "is_default")]
     pub router: String,
-    /// The API that they called.
-    #[serde(skip_serializing_if = "is_nothing")]
+    /// The API that the client called.
+    #[serde(skip_serializing_if = "is_default")]
     pub api: String,
-    /// The revision of the catalog that judged a check, or that a change has made.
-    #[serde(skip_serializing_if = "is_nothing")]
+    /// The catalog revision that a check was evaluated at, or that a change produced.
+    #[serde(skip_serializing_if = "is_default")]
     pub revision: u64,
-    /// What a dialer reported about a call, such as its duration, by name.
-    #[serde(skip_serializing_if = "is_nothing")]
+    /// The call details that a dialer reported, such as the duration, by name.
+    #[serde(skip_serializing_if = "is_default")]
     pub call: BTreeMap<String, String>,
 }
 
-/// What came of it. What is empty is left out.
+/// The result of a request. Empty fields are not serialized.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Outcome {
     /// `check`, `call`, or the name of a change.
     pub event: String,
     /// `CLEAR`, `LISTED` or `UNKNOWN`.
-    #[serde(skip_serializing_if = "is_nothing")]
+    #[serde(skip_serializing_if = "is_default")]
     pub verdict: String,
-    /// Why it is UNKNOWN.
-    #[serde(skip_serializing_if = "is_nothing")]
+    /// Why the verdict is UNKNOWN.
+    #[serde(skip_serializing_if = "is_default")]
     pub cause: String,
-    /// Why it is LISTED.
-    #[serde(skip_serializing_if = "is_nothing")]
+    /// Why the verdict is LISTED.
+    #[serde(skip_serializing_if = "is_default")]
     pub reasons: Vec<String>,
-    /// The lists, opt-outs and rules that speak for the verdict.
-    #[serde(skip_serializing_if = "is_nothing")]
+    /// The lists, opt-outs and rules that the verdict is based on.
+    #[serde(skip_serializing_if = "is_default")]
     pub evidence: Vec<Evidence>,
-    /// All else, by name.
-    #[serde(skip_serializing_if = "is_nothing")]
+    /// Any other details, by name.
+    #[serde(skip_serializing_if = "is_default")]
     pub details: BTreeMap<String, String>,
 }
 
-/// One list, opt-out or rule, with the names that answers have for it.
+/// A list, opt-out or rule that a verdict is based on. The field names match those in check responses.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Evidence {
-    /// The registry; none for a rule.
-    #[serde(skip_serializing_if = "is_nothing")]
+    /// The registry name. Empty for a rule.
+    #[serde(skip_serializing_if = "is_default")]
     pub registry: String,
-    /// Whether it lists the number.
+    /// Whether this source lists the number.
     pub listed: bool,
-    /// The version that was asked.
-    #[serde(skip_serializing_if = "is_nothing")]
+    /// The list version that was checked.
+    #[serde(skip_serializing_if = "is_default")]
     pub version: u64,
-    /// The list's own date.
-    #[serde(skip_serializing_if = "is_nothing")]
+    /// The date of the list according to its publisher.
+    #[serde(skip_serializing_if = "is_default")]
     pub list_date: String,
-    /// The file that the list came in.
-    #[serde(skip_serializing_if = "is_nothing")]
+    /// The file that the list was imported from.
+    #[serde(skip_serializing_if = "is_default")]
     pub file: String,
     /// SHA-256 of that file, hexadecimal.
-    #[serde(skip_serializing_if = "is_nothing")]
+    #[serde(skip_serializing_if = "is_default")]
     pub file_sha256: String,
-    /// The opt-out.
-    #[serde(skip_serializing_if = "is_nothing")]
+    /// The ID of the matching opt-out.
+    #[serde(skip_serializing_if = "is_default")]
     pub suppression_id: String,
-    /// The rule.
-    #[serde(skip_serializing_if = "is_nothing")]
+    /// The ID of the matching rule.
+    #[serde(skip_serializing_if = "is_default")]
     pub rule_id: String,
-    /// Whether an exemption lifts this listing.
-    #[serde(skip_serializing_if = "is_nothing")]
+    /// Whether an exemption overrides this listing.
+    #[serde(skip_serializing_if = "is_default")]
     pub lifted: bool,
 }
 
-/// A context or an outcome.
+/// The JSON encoding of a [`Context`] or an [`Outcome`].
 pub trait Fact: Serialize + DeserializeOwned + Default {
-    /// As records hold it.
+    /// Serializes the value as it is stored in records.
     fn encode(&self) -> String {
-        serde_json::to_string(self).expect("texts and numbers are JSON")
+        serde_json::to_string(self).expect("strings and numbers always serialize")
     }
 
-    /// Reads what a record holds.
+    /// Parses the stored text. Returns `None` if it is malformed.
     fn decode(text: &str) -> Option<Self> {
         serde_json::from_str(text).ok()
     }
@@ -111,12 +112,12 @@ impl Fact for Outcome {}
 // === impl Outcome ===
 
 impl Outcome {
-    /// Something has happened, and nothing more is said yet.
-    pub fn of(event: &str) -> Outcome {
+    /// Creates an outcome with only an event name.
+    pub fn new(event: &str) -> Outcome {
         Outcome { event: event.into(), ..Outcome::default() }
     }
 
-    /// The same with one more detail, unless that is empty.
+    /// Adds a detail, unless `value` is empty.
     pub fn with(mut self, name: &str, value: impl ToString) -> Outcome {
         let value = value.to_string();
         if !value.is_empty() {
@@ -125,12 +126,12 @@ impl Outcome {
         self
     }
 
-    /// A detail; empty if it is not there.
+    /// Returns the named detail, or an empty string if it is absent.
     pub fn detail(&self, name: &str) -> &str {
         self.details.get(name).map_or("", String::as_str)
     }
 }
 
-fn is_nothing<T: Default + PartialEq>(value: &T) -> bool {
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }

@@ -1,7 +1,9 @@
-//! A segment of the index by number: for some blocks, which of them may hold a number.
+//! A segment of the audit log's phone number index. It covers a set of blocks, and reports which of them may contain a
+//! number.
 //!
-//! A number's hash selects a page, and leaves a 20-bit fingerprint in it, next to the position of the block. Each page is encrypted
-//! under the segment's secret, so a lookup reads one page, and the file reveals nothing once its [`SegmentKey`] is destroyed.
+//! A number's hash selects a page, which stores a 20-bit fingerprint of the number next to the block's position in the
+//! segment. Each page is encrypted separately with the segment's secret, so a lookup reads one page, and the file
+//! reveals nothing once its [`SegmentKey`] is destroyed.
 
 use std::ops::Range;
 
@@ -12,37 +14,38 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use crate::block::cipher;
 
 const POSITION_BITS: u32 = 12;
-/// The most blocks in a segment.
+/// The maximum number of blocks in a segment.
 pub const MAX_BLOCKS: usize = 1 << POSITION_BITS;
-/// The mean count of entries in a page. One lookup in 512 then names a block that lacks the number.
+/// The average number of entries per page. At this size, 1 lookup in 512 has a false positive.
 const PAGE_ENTRIES: u64 = 2_048;
 const AAD: &[u8] = b"dncidx1\n";
 
-/// Opens a segment.
+/// The secret and the layout needed to read a segment file.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct SegmentKey {
     #[serde(with = "serde_bytes")]
     secret: [u8; 32],
-    /// The end of each page in the file.
+    /// The end offset of each page in the file.
     ends: Vec<u32>,
     /// The log index of each block, ascending.
     blocks: Vec<u64>,
 }
 
-/// Collects the numbers of blocks.
+/// Builds a segment from the phone numbers in each block.
 pub struct SegmentBuilder {
     key: SegmentKey,
     pages: Vec<Vec<u32>>,
 }
 
 impl SegmentBuilder {
-    /// A segment for about this many records, with 32 random bytes that serve nothing else.
+    /// Creates a builder sized for about `records` records. `secret` must be random and must not be used for anything
+    /// else.
     pub fn new(records: u64, secret: [u8; 32]) -> Self {
         let pages = vec![Vec::new(); records.div_ceil(PAGE_ENTRIES).max(1) as usize];
         Self { key: SegmentKey { secret, ends: vec![0; pages.len()], blocks: Vec::new() }, pages }
     }
 
-    /// Adds a block with a higher index than those before. Panics beyond [`MAX_BLOCKS`].
+    /// Adds a block, in ascending order of log index. Panics beyond [`MAX_BLOCKS`].
     pub fn add(&mut self, block: u64, numbers: impl Iterator<Item = u64>) {
         assert!(self.key.blocks.len() < MAX_BLOCKS, "a segment has at most {MAX_BLOCKS} blocks");
         let position = self.key.blocks.len() as u32;
@@ -53,29 +56,29 @@ impl SegmentBuilder {
         }
     }
 
-    /// The file and its key.
+    /// Returns the segment file and its key.
     pub fn finish(self) -> (Vec<u8>, SegmentKey) {
         let Self { mut key, pages } = self;
         let (cipher, mut file) = (cipher(&key.secret), Vec::new());
-        for (at, mut page) in pages.into_iter().enumerate() {
+        for (page_index, mut page) in pages.into_iter().enumerate() {
             page.sort_unstable();
             page.dedup();
             let mut bytes: Vec<u8> = page.into_iter().flat_map(u32::to_be_bytes).collect();
-            cipher.seal_in_place_append_tag(nonce(at), Aad::from(AAD), &mut bytes).expect("a page is small");
+            cipher.seal_in_place_append_tag(nonce(page_index), Aad::from(AAD), &mut bytes).expect("a page is small");
             file.extend(bytes);
-            key.ends[at] = u32::try_from(file.len()).expect("a segment has a few million records");
+            key.ends[page_index] = u32::try_from(file.len()).expect("a segment has a few million records");
         }
         (file, key)
     }
 }
 
 impl SegmentKey {
-    /// As it is stored, under another key.
+    /// Serializes the key for storage. The caller encrypts the result with another key.
     pub fn encode(&self) -> Vec<u8> {
-        rmp_serde::to_vec_named(self).expect("memory takes all")
+        rmp_serde::to_vec_named(self).expect("writing to a Vec cannot fail")
     }
 
-    /// Reads it.
+    /// Parses the output of [`Self::encode`]. Returns `None` if it is malformed.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         rmp_serde::from_slice(bytes).ok().filter(|key: &Self| !key.ends.is_empty() && key.ends.is_sorted())
     }
@@ -85,16 +88,16 @@ impl SegmentKey {
         &self.blocks
     }
 
-    /// The bytes of the file that a lookup of this number needs.
+    /// Returns the byte range of the file that a lookup of `number` needs.
     pub fn page(&self, number: u64) -> Range<u64> {
-        let (at, _) = self.locate(number);
-        at.checked_sub(1).map_or(0, |before| self.ends[before].into())..self.ends[at].into()
+        let (page_index, _) = self.locate(number);
+        page_index.checked_sub(1).map_or(0, |previous| self.ends[previous].into())..self.ends[page_index].into()
     }
 
     /// The blocks that certainly lack a number, given the bytes of its page. `None` if the page was modified.
     pub fn blocks_without(&self, number: u64, mut page: Vec<u8>) -> Option<Vec<u64>> {
-        let (at, fingerprint) = self.locate(number);
-        let entries = cipher(&self.secret).open_in_place(nonce(at), Aad::from(AAD), &mut page).ok()?;
+        let (page_index, fingerprint) = self.locate(number);
+        let entries = cipher(&self.secret).open_in_place(nonce(page_index), Aad::from(AAD), &mut page).ok()?;
         let mut lacks = vec![true; self.blocks.len()];
         for entry in entries.as_chunks().0.iter().map(|bytes| u32::from_be_bytes(*bytes)) {
             if entry >> POSITION_BITS == fingerprint {
@@ -122,21 +125,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lookup_never_excludes_a_block_with_the_number_and_excludes_nearly_all_others() {
+    fn lookup_has_no_false_negatives_and_few_false_positives() {
         let mut builder = SegmentBuilder::new(20_000, [7; 32]);
         (0..20).for_each(|block| builder.add(100 + block, block * 1_000..(block + 1) * 1_000));
         let (file, key) = builder.finish();
-        let key = SegmentKey::decode(&key.encode()).expect("a key");
+        let key = SegmentKey::decode(&key.encode()).expect("valid key");
         let page = |number| file[key.page(number).start as usize..key.page(number).end as usize].to_vec();
-        let mut false_hits = 0;
+        let mut false_positives = 0;
         for number in (0..20_000).step_by(20) {
-            let without = key.blocks_without(number, page(number)).expect("intact");
-            assert!(!without.contains(&(100 + number / 1_000)));
-            false_hits += 19 - without.len();
+            let excluded = key.blocks_without(number, page(number)).expect("intact");
+            assert!(!excluded.contains(&(100 + number / 1_000)));
+            false_positives += 19 - excluded.len();
         }
-        assert!(false_hits < 10, "{false_hits} in 1,000 lookups");
-        let mut changed = page(5);
-        changed[0] ^= 1;
-        assert_eq!(key.blocks_without(5, changed), None);
+        assert!(false_positives < 10, "{false_positives} in 1,000 lookups");
+        let mut tampered = page(5);
+        tampered[0] ^= 1;
+        assert_eq!(key.blocks_without(5, tampered), None);
     }
 }

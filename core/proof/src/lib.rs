@@ -1,9 +1,10 @@
-//! The formats of the audit log, and what verifies them. Like `dnc_core` it does no I/O and reads no clock, and it needs nothing else of
-//! the project: whoever holds a [`proof::Proof`] and a public key can check it with this crate alone.
+//! The audit log's formats and their verification. Like `dnc_core`, this crate does no I/O and reads no clock. It
+//! depends on no other crate of the project, so anyone with a [`proof::Proof`] and the log's public key can verify the
+//! proof with this crate alone.
 //!
-//! There are two Merkle trees, both by RFC 6962 ([`merkle`]). The leaves of the inner one are the [`records`] of a [`block`]; its root
-//! stands in an [`entry`] of the log. The leaves of the outer one are these entries; it is stored as [`tiles`], and its root is signed
-//! as a [`checkpoint`]. `docs/audit/format.md` has all of it byte by byte.
+//! There are two levels of RFC 6962 Merkle trees ([`merkle`]). The leaves of an inner tree are the [`records`] of one
+//! [`block`], and its root is stored in a log [`entry`]. The entries are the leaves of the outer tree, which is stored
+//! as [`tiles`] and whose root is signed in a [`checkpoint`]. `docs/audit/format.md` specifies every byte.
 
 pub mod block;
 pub mod checkpoint;

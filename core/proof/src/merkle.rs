@@ -1,7 +1,8 @@
-//! Merkle trees by RFC 6962, section 2.1.
+//! Merkle trees as defined in RFC 6962, section 2.1.
 //!
-//! A path is the roots of some subtrees. [`inclusion`] and [`consistency`] say which, by their leaves; whoever has the tree looks them
-//! up, and whoever verifies learns from the same list on which side each of them stands.
+//! A proof path is a list of subtree roots. [`inclusion`] and [`consistency`] return the leaf ranges of those subtrees.
+//! The prover uses the ranges to look up the hashes, and the verifier uses them to tell left siblings from right
+//! siblings.
 
 use std::ops::Range;
 
@@ -10,15 +11,15 @@ use sha2::{Digest, Sha256};
 
 use crate::padded;
 
-/// SHA-256.
+/// A SHA-256 digest.
 pub type Hash = [u8; 32];
 
-/// A tree, by what commits to all of it.
+/// A tree head: the size and root hash, which commit to every leaf.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tree {
-    /// Its leaves.
+    /// The number of leaves.
     pub size: u64,
-    /// Its root.
+    /// The root hash.
     #[serde(with = "serde_bytes")]
     pub root: Hash,
 }
@@ -43,7 +44,7 @@ pub fn node(left: &Hash, right: &Hash) -> Hash {
     padded::sha256(&bytes)
 }
 
-/// The root over the hashes of leaves.
+/// Computes the root hash from leaf hashes.
 pub fn root(hashes: &[Hash]) -> Hash {
     match hashes {
         [] => sha256(&[]),
@@ -55,38 +56,39 @@ pub fn root(hashes: &[Hash]) -> Hash {
     }
 }
 
-/// Leaves in the left half of a tree of two or more: the largest power of two below its size.
+/// Returns the number of leaves in the left subtree: the largest power of two below `size`, which must be at least 2.
 fn left_size(size: u64) -> u64 {
     1 << (size - 1).ilog2()
 }
 
-/// Goes down from the root for as long as `goes_on`, towards a leaf. Where that ends, and the subtrees beside the way, from below.
-fn descend(size: u64, towards: u64, goes_on: impl Fn(&Range<u64>) -> bool) -> (Range<u64>, Vec<Range<u64>>) {
-    let (mut within, mut beside) = (0..size, Vec::new());
-    while goes_on(&within) {
-        let middle = within.start + left_size(within.end - within.start);
-        let (left, right) = (within.start..middle, middle..within.end);
-        let (next, other) = if towards < middle { (left, right) } else { (right, left) };
-        within = next;
-        beside.push(other);
+/// Walks from the root toward the leaf `target` while `should_descend` is true. Returns the subtree reached and the
+/// siblings along the way, bottom-up.
+fn descend(size: u64, target: u64, should_descend: impl Fn(&Range<u64>) -> bool) -> (Range<u64>, Vec<Range<u64>>) {
+    let (mut subtree, mut siblings) = (0..size, Vec::new());
+    while should_descend(&subtree) {
+        let middle = subtree.start + left_size(subtree.end - subtree.start);
+        let (left, right) = (subtree.start..middle, middle..subtree.end);
+        let (next, sibling) = if target < middle { (left, right) } else { (right, left) };
+        subtree = next;
+        siblings.push(sibling);
     }
-    beside.reverse();
-    (within, beside)
+    siblings.reverse();
+    (subtree, siblings)
 }
 
-/// The subtrees whose roots show that a leaf is in a tree.
+/// Returns the subtrees whose roots prove that leaf `index` is in a tree of `size` leaves.
 pub fn inclusion(index: u64, size: u64) -> Vec<Range<u64>> {
-    descend(size, index, |within| within.end - within.start > 1).1
+    descend(size, index, |subtree| subtree.end - subtree.start > 1).1
 }
 
-/// The subtrees whose roots show that a tree begins with a smaller one.
+/// Returns the subtrees whose roots prove that the tree of `old` leaves is a prefix of the tree of `new` leaves.
 pub fn consistency(old: u64, new: u64) -> Vec<Range<u64>> {
     if old == 0 || old >= new {
         return Vec::new();
     }
-    let (last, beside) = descend(new, old - 1, |within| within.end != old);
-    // If it is all of the old tree, whoever verifies has its root.
-    Some(last).filter(|last| last.start > 0).into_iter().chain(beside).collect()
+    let (last, siblings) = descend(new, old - 1, |subtree| subtree.end != old);
+    // If `last` is the entire old tree, the verifier already has its root.
+    Some(last).filter(|last| last.start > 0).into_iter().chain(siblings).collect()
 }
 
 // === impl Tree ===
@@ -98,17 +100,19 @@ impl Default for Tree {
 }
 
 impl Tree {
-    /// Whether the path shows that the leaf with this hash is in it, at this place.
+    /// Returns whether `path` proves that the leaf at `index` has this hash.
     pub fn includes(&self, index: u64, hash: &Hash, path: &[Hash]) -> bool {
         let subtrees = inclusion(index, self.size);
-        let up = |below: Hash, (subtree, other): (&Range<u64>, &Hash)| match subtree.start > index {
-            true => node(&below, other),
-            false => node(other, &below),
+        let parent_hash = |child: Hash, (subtree, sibling): (&Range<u64>, &Hash)| match subtree.start > index {
+            true => node(&child, sibling),
+            false => node(sibling, &child),
         };
-        index < self.size && subtrees.len() == path.len() && subtrees.iter().zip(path).fold(*hash, up) == self.root
+        index < self.size
+            && subtrees.len() == path.len()
+            && subtrees.iter().zip(path).fold(*hash, parent_hash) == self.root
     }
 
-    /// Whether the path shows that it begins with all leaves of an older tree.
+    /// Returns whether `path` proves that `old` is a prefix of this tree.
     pub fn extends(&self, old: &Tree, path: &[Hash]) -> bool {
         let subtrees = consistency(old.size, self.size);
         if subtrees.len() != path.len() {
@@ -119,10 +123,11 @@ impl Tree {
         }
         let mut steps = subtrees.iter().zip(path).peekable();
         let shared = steps.next_if(|(subtree, _)| subtree.end == old.size).map_or(old.root, |(_, hash)| *hash);
-        let roots = steps.fold((shared, shared), |(then, now), (subtree, other)| match subtree.start >= old.size {
-            true => (then, node(&now, other)),
-            false => (node(other, &then), node(other, &now)),
-        });
+        let roots =
+            steps.fold((shared, shared), |(old_root, new_root), (subtree, sibling)| match subtree.start >= old.size {
+                true => (old_root, node(&new_root, sibling)),
+                false => (node(sibling, &old_root), node(sibling, &new_root)),
+            });
         roots == (old.root, self.root)
     }
 }
@@ -133,10 +138,10 @@ mod tests {
 
     use super::*;
 
-    const MOST: u64 = 35;
+    const MAX_SIZE: u64 = 35;
 
     fn hashes(size: u64) -> Vec<Hash> {
-        (0..size).map(|at| leaf(&at.to_be_bytes())).collect()
+        (0..size).map(|index| leaf(&index.to_be_bytes())).collect()
     }
 
     fn tree(size: u64) -> Tree {
@@ -144,42 +149,42 @@ mod tests {
     }
 
     fn path(subtrees: Vec<Range<u64>>) -> Vec<Hash> {
-        let hashes = hashes(MOST);
+        let hashes = hashes(MAX_SIZE);
         subtrees.into_iter().map(|leaves| root(&hashes[leaves.start as usize..leaves.end as usize])).collect()
     }
 
     #[test]
-    fn roots_and_paths_are_those_of_another_implementation() {
-        let mut other = MemoryBackedTree::<Sha256, [u8; 8]>::new();
-        for size in 1..=MOST {
-            other.push((size - 1).to_be_bytes());
-            assert_eq!(tree(size).root.as_slice(), other.root().as_bytes().as_slice(), "{size}");
-            for at in 0..size {
-                let theirs = other.prove_inclusion(at as usize);
-                assert_eq!(path(inclusion(at, size)).concat(), theirs.as_bytes(), "{at} of {size}");
+    fn roots_and_paths_match_ct_merkle() {
+        let mut reference = MemoryBackedTree::<Sha256, [u8; 8]>::new();
+        for size in 1..=MAX_SIZE {
+            reference.push((size - 1).to_be_bytes());
+            assert_eq!(tree(size).root.as_slice(), reference.root().as_bytes().as_slice(), "{size}");
+            for index in 0..size {
+                let expected = reference.prove_inclusion(index as usize);
+                assert_eq!(path(inclusion(index, size)).concat(), expected.as_bytes(), "{index} of {size}");
             }
             for old in 1..size {
-                let theirs = other.prove_consistency((size - old) as usize);
-                assert_eq!(path(consistency(old, size)).concat(), theirs.as_bytes(), "{old} to {size}");
+                let expected = reference.prove_consistency((size - old) as usize);
+                assert_eq!(path(consistency(old, size)).concat(), expected.as_bytes(), "{old} to {size}");
             }
         }
     }
 
     #[test]
-    fn a_path_shows_its_own_leaf_in_its_own_place_and_no_other() {
+    fn inclusion_path_proves_only_its_leaf_and_index() {
         let (tree, hashes) = (tree(13), hashes(14));
-        for at in 0..13 {
-            let path = path(inclusion(at, 13));
+        for index in 0..13 {
+            let path = path(inclusion(index, 13));
             for other in 0..14 {
-                assert_eq!(tree.includes(other, &hashes[at as usize], &path), other == at);
-                assert_eq!(tree.includes(at, &hashes[other as usize], &path), other == at);
+                assert_eq!(tree.includes(other, &hashes[index as usize], &path), other == index);
+                assert_eq!(tree.includes(index, &hashes[other as usize], &path), other == index);
             }
-            assert!(!tree.includes(at, &hashes[at as usize], &path[1..]));
+            assert!(!tree.includes(index, &hashes[index as usize], &path[1..]));
         }
     }
 
     #[test]
-    fn a_tree_extends_its_own_past_and_nothing_else() {
+    fn tree_extends_only_its_prefixes() {
         for new in 0..20 {
             for old in 0..20 {
                 let path = path(consistency(old, new));

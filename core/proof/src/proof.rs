@@ -1,10 +1,11 @@
-//! The proof of one record: a file of JSON that is verified with the log's public key alone. It shows nothing of any other record.
+//! The inclusion proof for one audit record: a JSON file that can be verified with only the log's public key. It
+//! reveals nothing about other records.
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::block::Block;
-use crate::checkpoint::{BadCheckpoint, Checkpoint};
+use crate::checkpoint::{Checkpoint, CheckpointError};
 use crate::entry::{BlockEntry, Entry, Statement};
 use crate::facts::{Context, Fact, Outcome};
 use crate::merkle::{self, Hash, Tree};
@@ -12,11 +13,11 @@ use crate::note::PublicKey;
 use crate::records::{Record, Salt};
 use crate::text;
 
-/// What a proof calls its format.
+/// The `format` field of a proof.
 const FORMAT: &str = "dnc-proof/1";
 
-/// A proof. What is hashed stands in it as text, so that it still holds when the file is formatted otherwise. A field that it does not
-/// know is refused: whoever reads the file would take it for proven.
+/// A proof that a record is in the audit log. Hashed JSON is embedded as strings, so the proof survives reformatting.
+/// Unknown fields are rejected, because a reader of the file would assume that they were proven too.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Proof {
@@ -29,19 +30,19 @@ pub struct Proof {
     outcome: String,
     #[serde(with = "text")]
     salt: Salt,
-    /// The record's place in its block, and the path from there to the root that the entry names.
+    /// The record's row in its block. `block_path` leads from it to the root in `entry`.
     row: u64,
     #[serde(with = "text::path")]
     block_path: Vec<Hash>,
     entry: String,
-    /// The entry's place in the log, and the path from there to the root that the checkpoint names.
+    /// The entry's index in the log. `log_path` leads from it to the root in `checkpoint`.
     index: u64,
     #[serde(with = "text::path")]
     log_path: Vec<Hash>,
     checkpoint: String,
 }
 
-/// What a file of several proofs calls its format.
+/// The `format` field of a [`Bundle`].
 const BUNDLE_FORMAT: &str = "dnc-proofs/1";
 
 /// A file of several proofs.
@@ -52,50 +53,50 @@ struct Bundle {
     proofs: Vec<Proof>,
 }
 
-/// Where the entry of a block is in a log.
-pub struct InLog {
-    /// The entry, as the log holds it.
+/// The inclusion proof for a block's entry in the log.
+pub struct LogInclusion {
+    /// The entry, exactly as stored in the log.
     pub entry: String,
-    /// Its place.
+    /// The entry's index in the log.
     pub index: u64,
-    /// The path from there.
+    /// The entry's inclusion path.
     pub path: Vec<Hash>,
     /// The checkpoint that the path leads to.
     pub checkpoint: Checkpoint,
 }
 
-/// What a proof shows.
+/// The contents of a verified proof.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Proven<'a> {
+pub struct VerifiedRecord<'a> {
     /// The record.
     pub record: Record<'a>,
-    /// Who asked.
+    /// Who made the request.
     pub context: Context,
-    /// What came of it.
+    /// The result of the request.
     pub outcome: Outcome,
-    /// The place of its block's entry in the log, and its own in the block.
-    pub place: (u64, u64),
-    /// Its block.
+    /// The log index of the block's entry, and the record's row in the block.
+    pub position: (u64, u64),
+    /// The log entry of the record's block.
     pub block: BlockEntry,
-    /// When that was added to the log.
+    /// When the block was added to the log.
     pub logged_at: Timestamp,
-    /// What vouches for the log.
+    /// The signed checkpoint that includes the entry.
     pub checkpoint: Checkpoint,
 }
 
-/// Why a proof does not hold.
+/// An error parsing or verifying a proof.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadProof {
-    /// It is none.
+pub enum ProofError {
+    /// The file is not in the proof format.
     #[error("not a valid proof in the format {FORMAT}")]
-    Form,
-    /// Its checkpoint is not the log's.
+    Malformed,
+    /// The checkpoint is not valid for the log's key.
     #[error(transparent)]
-    Checkpoint(#[from] BadCheckpoint),
-    /// Its entry, or the path from it, was changed.
+    Checkpoint(#[from] CheckpointError),
+    /// The entry or its inclusion path was modified.
     #[error("the block is not in the log")]
     NotInLog,
-    /// Its record, or the path from it, was changed.
+    /// The record or its inclusion path was modified.
     #[error("the record is not in its block")]
     NotInBlock,
 }
@@ -103,9 +104,9 @@ pub enum BadProof {
 // === impl Proof ===
 
 impl Proof {
-    /// The proof of a record; none if the block has no such record.
-    pub fn of(block: &Block, row: usize, log: InLog) -> Option<Proof> {
-        let (Record { at_ms, micros, number, id, context, outcome }, salt, block_path) = block.show(row)?;
+    /// Builds the proof for the record at `row`. Returns `None` if the row is out of range or erased.
+    pub fn new(block: &Block, row: usize, log: LogInclusion) -> Option<Proof> {
+        let (Record { at_ms, micros, number, id, context, outcome }, salt, block_path) = block.disclose(row)?;
         Some(Proof {
             format: FORMAT.into(),
             number,
@@ -124,45 +125,46 @@ impl Proof {
         })
     }
 
-    /// Its file.
+    /// Returns the contents of the proof file.
     pub fn encode(&self) -> String {
-        serde_json::to_string_pretty(self).expect("texts and numbers are JSON") + "\n"
+        serde_json::to_string_pretty(self).expect("strings and numbers always serialize") + "\n"
     }
 
-    /// Reads a file. Editors and mail may have put a byte order mark in front.
-    pub fn decode(file: &str) -> Result<Proof, BadProof> {
+    /// Parses a proof file. Ignores a leading byte order mark, which editors and email clients may add.
+    pub fn decode(file: &str) -> Result<Proof, ProofError> {
         let proof: Option<Proof> = serde_json::from_str(file.trim_start_matches('\u{feff}')).ok();
-        proof.filter(|proof| proof.format == FORMAT).ok_or(BadProof::Form)
+        proof.filter(|proof| proof.format == FORMAT).ok_or(ProofError::Malformed)
     }
 
-    /// One file with several proofs.
+    /// Encodes several proofs as one bundle file.
     pub fn encode_all(proofs: Vec<Proof>) -> String {
         let bundle = Bundle { format: BUNDLE_FORMAT.into(), proofs };
-        serde_json::to_string_pretty(&bundle).expect("texts and numbers are JSON") + "\n"
+        serde_json::to_string_pretty(&bundle).expect("strings and numbers always serialize") + "\n"
     }
 
-    /// Reads a file with several proofs, if it is one.
+    /// Parses a bundle file. Returns `None` if `file` is not a valid bundle.
     pub fn decode_all(file: &str) -> Option<Vec<Proof>> {
         let Bundle { format, proofs } = serde_json::from_str(file.trim_start_matches('\u{feff}')).ok()?;
         (format == BUNDLE_FORMAT && proofs.iter().all(|proof| proof.format == FORMAT)).then_some(proofs)
     }
 
-    /// What it shows, if the log with this key vouches for it.
-    pub fn verify(&self, key: &PublicKey) -> Result<Proven<'_>, BadProof> {
+    /// Verifies the proof against the log's public key and returns the proven record.
+    pub fn verify(&self, key: &PublicKey) -> Result<VerifiedRecord<'_>, ProofError> {
         let checkpoint = Checkpoint::open(&self.checkpoint, key)?;
         if !checkpoint.tree().includes(self.index, &merkle::leaf(self.entry.as_bytes()), &self.log_path) {
-            return Err(BadProof::NotInLog);
+            return Err(ProofError::NotInLog);
         }
-        let Some(Entry { at: logged_at, says: Statement::Block(block) }) = Entry::decode(self.entry.as_bytes()) else {
-            return Err(BadProof::NotInLog);
+        let Some(Entry { at: logged_at, statement: Statement::Block(block) }) = Entry::decode(self.entry.as_bytes())
+        else {
+            return Err(ProofError::NotInLog);
         };
         let Proof { number, at_ms, micros, id, context, outcome, .. } = self;
         let record = Record { at_ms: *at_ms, micros: *micros, number: *number, id, context, outcome };
         let tree = Tree { size: block.records, root: block.root };
         if !tree.includes(self.row, &record.leaf(&self.salt), &self.block_path) {
-            return Err(BadProof::NotInBlock);
+            return Err(ProofError::NotInBlock);
         }
-        let (context, outcome) = Fact::decode(context).zip(Fact::decode(outcome)).ok_or(BadProof::Form)?;
-        Ok(Proven { record, context, outcome, place: (self.index, self.row), block, logged_at, checkpoint })
+        let (context, outcome) = Fact::decode(context).zip(Fact::decode(outcome)).ok_or(ProofError::Malformed)?;
+        Ok(VerifiedRecord { record, context, outcome, position: (self.index, self.row), block, logged_at, checkpoint })
     }
 }

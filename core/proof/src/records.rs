@@ -1,62 +1,63 @@
-//! Records in columns. The numbers of one request share a [`Head`], and many heads and numbers share a context and an outcome.
+//! Audit records, stored by column. The phone numbers of one request share a [`Head`]. Contexts and outcomes repeat
+//! often, so they are kept in string tables and referenced by index.
 
 use std::collections::HashMap;
 use std::ops::Range;
 
-pub use crate::columns::BadColumns;
+pub use crate::columns::DecodeRecordsError;
 use crate::merkle::{self, Hash};
 use crate::padded;
 
-/// Keeps a record from being guessed by its hash: there are only so many numbers.
+/// Prevents recovering a record from its hash by brute force, since there are few possible phone numbers.
 pub type Salt = [u8; 16];
 
-/// One record.
+/// The audit record of one check, change or call.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Record<'a> {
-    /// When, milliseconds since 1970.
+    /// Unix time in milliseconds.
     pub at_ms: u64,
-    /// How long the answer took, microseconds.
+    /// The response latency in microseconds.
     pub micros: u32,
-    /// The phone number, E.164 digits; 0 if it is about none.
+    /// The phone number as E.164 digits, or 0 if the record is not about a number.
     pub number: u64,
-    /// The caller's id of the call; of a change, the id of the opt-out or the exemption.
+    /// The call ID supplied by the client. For a change, the ID of the opt-out or exemption.
     pub id: &'a str,
-    /// A [`crate::facts::Context`].
+    /// A JSON-encoded [`crate::facts::Context`].
     pub context: &'a str,
-    /// An [`crate::facts::Outcome`].
+    /// A JSON-encoded [`crate::facts::Outcome`].
     pub outcome: &'a str,
 }
 
-/// What records in a row have in common.
+/// The fields shared by a run of consecutive records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Head<'a> {
-    /// When.
+    /// Unix time in milliseconds.
     pub at_ms: u64,
-    /// How long it took.
+    /// The response latency in microseconds.
     pub micros: u32,
-    /// Which of the contexts.
+    /// An index into [`Records::contexts`].
     pub context: usize,
-    /// The id.
+    /// See [`Record::id`].
     pub id: &'a str,
-    /// The records.
+    /// The rows of the records in the run.
     pub rows: Range<usize>,
 }
 
-/// Records.
+/// A sequence of audit records in columnar form.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Records {
     pub(crate) contexts: Vec<String>,
     pub(crate) outcomes: Vec<String>,
-    pub(crate) heads: Vec<Start>,
-    /// Those of all heads, one after the other.
+    pub(crate) heads: Vec<StoredHead>,
+    /// The concatenated IDs of all heads.
     pub(crate) ids: String,
     pub(crate) numbers: Vec<u64>,
-    pub(crate) outcome_of: Vec<u32>,
+    pub(crate) outcome_indexes: Vec<u32>,
 }
 
-/// A head as it is held: its id and its records end where the next one's begin.
+/// The compact form of a [`Head`]. `id` and `row` are start offsets, and each range ends where the next head's starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Start {
+pub(crate) struct StoredHead {
     pub at_ms: u64,
     pub micros: u32,
     pub context: u32,
@@ -64,9 +65,9 @@ pub(crate) struct Start {
     pub row: usize,
 }
 
-/// Gathers records, and holds each context and each outcome once.
+/// Builds [`Records`], deduplicating contexts and outcomes.
 #[derive(Default)]
-pub struct Builder {
+pub struct RecordsBuilder {
     records: Records,
     contexts: HashMap<String, u32>,
     outcomes: HashMap<String, u32>,
@@ -76,20 +77,21 @@ pub struct Builder {
 // === impl Record ===
 
 impl Record<'_> {
-    /// The hash of its leaf.
+    /// Returns the record's Merkle leaf hash.
     pub fn leaf(&self, salt: &Salt) -> Hash {
         let [context, outcome] = [self.context, self.outcome].map(|text| merkle::sha256(text.as_bytes()));
         let head = Head { at_ms: self.at_ms, micros: self.micros, context: 0, id: self.id, rows: 0..1 };
-        Leaf::default().of(&head, &context).hash(salt, self.number, &outcome)
+        LeafBuffer::default().set_head(&head, &context).hash(salt, self.number, &outcome)
     }
 }
 
-/// The bytes of a leaf, with the 0 of RFC 6962 in front: salt, number, the outcome's hash, what its head says, and the padding.
+/// A reusable buffer for hashing leaves: the RFC 6962 leaf prefix (0), salt, number, outcome hash, head fields and
+/// SHA-256 padding.
 #[derive(Default)]
-struct Leaf(Vec<u8>);
+struct LeafBuffer(Vec<u8>);
 
-impl Leaf {
-    fn of(&mut self, head: &Head<'_>, context: &Hash) -> &mut Leaf {
+impl LeafBuffer {
+    fn set_head(&mut self, head: &Head<'_>, context: &Hash) -> &mut LeafBuffer {
         self.0.resize(1 + 16 + 8 + 32, 0);
         for part in [context.as_slice(), &head.at_ms.to_be_bytes(), &head.micros.to_be_bytes(), head.id.as_bytes()] {
             self.0.extend_from_slice(part);
@@ -111,12 +113,12 @@ impl Leaf {
 // === impl Records ===
 
 impl Records {
-    /// How many.
+    /// Returns the number of records.
     pub fn len(&self) -> usize {
         self.numbers.len()
     }
 
-    /// Whether there are none.
+    /// Returns whether there are no records.
     pub fn is_empty(&self) -> bool {
         self.numbers.is_empty()
     }
@@ -131,16 +133,16 @@ impl Records {
         &self.outcomes
     }
 
-    /// The number of a record, and which outcome it has.
+    /// Returns a record's phone number and its index into [`Self::outcomes`].
     pub fn row(&self, row: usize) -> (u64, usize) {
-        (self.numbers[row], self.outcome_of[row] as usize)
+        (self.numbers[row], self.outcome_indexes[row] as usize)
     }
 
     /// All heads, in the order of their records.
     pub fn heads(&self) -> impl Iterator<Item = Head<'_>> {
-        self.heads.iter().enumerate().map(|(at, head)| {
-            let (id, row) = self.heads.get(at + 1).map_or((self.ids.len(), self.len()), |next| (next.id, next.row));
-            let Start { at_ms, micros, context, .. } = *head;
+        self.heads.iter().enumerate().map(|(index, head)| {
+            let (id, row) = self.heads.get(index + 1).map_or((self.ids.len(), self.len()), |next| (next.id, next.row));
+            let StoredHead { at_ms, micros, context, .. } = *head;
             Head { at_ms, micros, context: context as usize, id: &self.ids[head.id..id], rows: head.row..row }
         })
     }
@@ -155,13 +157,13 @@ impl Records {
         })
     }
 
-    /// The hashes of their leaves, each with its salt.
+    /// Returns the leaf hash of every record. `salts` has one salt per record.
     pub fn leaves(&self, salts: &[Salt]) -> Vec<Hash> {
         let hashes = |texts: &[String]| texts.iter().map(|text| merkle::sha256(text.as_bytes())).collect::<Vec<_>>();
         let (contexts, outcomes) = (hashes(&self.contexts), hashes(&self.outcomes));
-        let (mut leaves, mut leaf) = (Vec::with_capacity(self.len()), Leaf::default());
+        let (mut leaves, mut leaf) = (Vec::with_capacity(self.len()), LeafBuffer::default());
         for head in self.heads() {
-            leaf.of(&head, &contexts[head.context]);
+            leaf.set_head(&head, &contexts[head.context]);
             for row in head.rows {
                 let (number, outcome) = self.row(row);
                 leaves.push(leaf.hash(&salts[row], number, &outcomes[outcome]));
@@ -170,26 +172,27 @@ impl Records {
         leaves
     }
 
-    /// Adds a context; which one it is.
+    /// Adds a context and returns its index.
     pub fn add_context(&mut self, context: String) -> u32 {
         append(&mut self.contexts, context)
     }
 
-    /// Adds an outcome; which one it is. Records may refer to it before, but it must be there when they are read.
+    /// Adds an outcome and returns its index. Records may use the index earlier, as long as the outcome is added before
+    /// they are read.
     pub fn add_outcome(&mut self, outcome: String) -> u32 {
         append(&mut self.outcomes, outcome)
     }
 
-    /// Says what the next records have in common.
-    pub fn begin(&mut self, at_ms: u64, micros: u32, context: u32, id: &str) {
-        let goes_on = self.heads.last().is_some_and(|last| {
-            // Most ids are empty, and to compare those would touch an address that they do not have.
-            let before = &self.ids[last.id..];
-            (last.at_ms, last.micros, last.context, before.len()) == (at_ms, micros, context, id.len())
-                && (id.is_empty() || before == id)
+    /// Sets the shared fields for the records pushed next. Reuses the last head if it is identical.
+    pub fn start_head(&mut self, at_ms: u64, micros: u32, context: u32, id: &str) {
+        let is_same_head = self.heads.last().is_some_and(|last| {
+            // Most IDs are empty. Skip comparing those, which would make `memcmp` touch a dangling address.
+            let last_id = &self.ids[last.id..];
+            (last.at_ms, last.micros, last.context, last_id.len()) == (at_ms, micros, context, id.len())
+                && (id.is_empty() || last_id == id)
         });
-        if !goes_on {
-            self.heads.push(Start { at_ms, micros, context, id: self.ids.len(), row: self.len() });
+        if !is_same_head {
+            self.heads.push(StoredHead { at_ms, micros, context, id: self.ids.len(), row: self.len() });
             self.ids.push_str(id);
         }
     }
@@ -198,29 +201,29 @@ impl Records {
     #[inline]
     pub fn push(&mut self, number: u64, outcome: u32) {
         self.numbers.push(number);
-        self.outcome_of.push(outcome);
+        self.outcome_indexes.push(outcome);
     }
 }
 
 fn append(texts: &mut Vec<String>, text: String) -> u32 {
     texts.push(text);
-    u32::try_from(texts.len() - 1).expect("no more than records")
+    u32::try_from(texts.len() - 1).expect("there is at most one string per record")
 }
 
-// === impl Builder ===
+// === impl RecordsBuilder ===
 
-impl Builder {
-    /// How many records it has.
+impl RecordsBuilder {
+    /// Returns the number of records added so far.
     pub fn len(&self) -> usize {
         self.records.len()
     }
 
-    /// Whether it has none.
+    /// Returns whether no records have been added.
     pub fn is_empty(&self) -> bool {
         self.records.is_empty()
     }
 
-    /// The size of its distinct contexts and outcomes.
+    /// Returns the total size of the distinct contexts and outcomes.
     pub fn text_bytes(&self) -> usize {
         self.text_bytes
     }
@@ -229,27 +232,27 @@ impl Builder {
     pub fn push(&mut self, record: &Record<'_>) {
         let context = intern(&mut self.contexts, &mut self.records.contexts, &mut self.text_bytes, record.context);
         let outcome = intern(&mut self.outcomes, &mut self.records.outcomes, &mut self.text_bytes, record.outcome);
-        self.records.begin(record.at_ms, record.micros, context, record.id);
+        self.records.start_head(record.at_ms, record.micros, context, record.id);
         self.records.push(record.number, outcome);
     }
 
-    /// Adds the records of some heads. Each of their texts is looked up once, however many share it.
-    pub fn extend<'a>(&mut self, from: &Records, heads: impl IntoIterator<Item = Head<'a>>) {
-        let Builder { records, contexts, outcomes, text_bytes } = self;
-        let (mut context_at, mut outcome_at) = (vec![None; from.contexts.len()], vec![None; from.outcomes.len()]);
+    /// Copies the records of `heads` from `source`. Each distinct context and outcome is looked up only once.
+    pub fn extend<'a>(&mut self, source: &Records, heads: impl IntoIterator<Item = Head<'a>>) {
+        let RecordsBuilder { records, contexts, outcomes, text_bytes } = self;
+        let (mut context_map, mut outcome_map) = (vec![None; source.contexts.len()], vec![None; source.outcomes.len()]);
         for head in heads {
-            let context = || intern(contexts, &mut records.contexts, text_bytes, &from.contexts[head.context]);
-            let context = *context_at[head.context].get_or_insert_with(context);
-            records.begin(head.at_ms, head.micros, context, head.id);
-            for (number, theirs) in head.rows.map(|row| from.row(row)) {
-                let outcome = || intern(outcomes, &mut records.outcomes, text_bytes, &from.outcomes[theirs]);
-                let outcome = *outcome_at[theirs].get_or_insert_with(outcome);
+            let context = || intern(contexts, &mut records.contexts, text_bytes, &source.contexts[head.context]);
+            let context = *context_map[head.context].get_or_insert_with(context);
+            records.start_head(head.at_ms, head.micros, context, head.id);
+            for (number, source_index) in head.rows.map(|row| source.row(row)) {
+                let outcome = || intern(outcomes, &mut records.outcomes, text_bytes, &source.outcomes[source_index]);
+                let outcome = *outcome_map[source_index].get_or_insert_with(outcome);
                 records.push(number, outcome);
             }
         }
     }
 
-    /// All that was added.
+    /// Returns the collected records.
     pub fn finish(self) -> Records {
         self.records
     }
@@ -257,20 +260,20 @@ impl Builder {
 
 impl<'a> FromIterator<Record<'a>> for Records {
     fn from_iter<I: IntoIterator<Item = Record<'a>>>(records: I) -> Records {
-        let mut builder = Builder::default();
+        let mut builder = RecordsBuilder::default();
         records.into_iter().for_each(|record| builder.push(&record));
         builder.finish()
     }
 }
 
-fn intern(known: &mut HashMap<String, u32>, texts: &mut Vec<String>, bytes: &mut usize, text: &str) -> u32 {
-    if let Some(at) = known.get(text) {
-        return *at;
+fn intern(indexes: &mut HashMap<String, u32>, texts: &mut Vec<String>, bytes: &mut usize, text: &str) -> u32 {
+    if let Some(index) = indexes.get(text) {
+        return *index;
     }
     *bytes += text.len();
-    let at = append(texts, text.into());
-    known.insert(text.into(), at);
-    at
+    let index = append(texts, text.into());
+    indexes.insert(text.into(), index);
+    index
 }
 
 #[cfg(test)]
@@ -279,7 +282,7 @@ pub(crate) mod tests {
 
     use super::*;
 
-    /// Records that share much, as those of requests do.
+    /// Generates records with many repeated fields, like those of real requests.
     pub fn any_records() -> impl Strategy<Value = Records> {
         let text = || proptest::sample::select(vec!["", "a", "{\"é\":1}"]);
         let number = prop_oneof![Just(0), 12_015_550_100..12_015_550_103u64, any::<u64>()];
@@ -291,16 +294,16 @@ pub(crate) mod tests {
 
     proptest! {
         #[test]
-        fn records_are_the_same_however_they_were_gathered(first in any_records(), second in any_records()) {
-            let mut both = Builder::default();
+        fn extend_preserves_records_and_leaf_hashes(first in any_records(), second in any_records()) {
+            let mut both = RecordsBuilder::default();
             for records in [&first, &second] {
                 both.extend(records, records.heads());
             }
             let both = both.finish();
             prop_assert!(both.iter().eq(first.iter().chain(second.iter())));
             let salts: Vec<Salt> = (0..both.len()).map(|row| [row as u8; 16]).collect();
-            let each: Vec<Hash> = both.iter().zip(&salts).map(|(record, salt)| record.leaf(salt)).collect();
-            prop_assert_eq!(both.leaves(&salts), each);
+            let expected: Vec<Hash> = both.iter().zip(&salts).map(|(record, salt)| record.leaf(salt)).collect();
+            prop_assert_eq!(both.leaves(&salts), expected);
         }
     }
 }

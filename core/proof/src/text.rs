@@ -1,4 +1,4 @@
-//! Bytes in text: base64, as signed notes have it.
+//! The text encodings used by signed notes (base64 and decimal), and serde adapters for base64.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -13,13 +13,13 @@ pub fn decode(text: &str) -> Option<Vec<u8>> {
     STANDARD.decode(text).ok()
 }
 
-/// Exactly so many bytes.
-pub fn array<const N: usize>(text: &str) -> Option<[u8; N]> {
+/// Decodes base64 into exactly `N` bytes.
+pub fn decode_array<const N: usize>(text: &str) -> Option<[u8; N]> {
     decode(text)?.try_into().ok()
 }
 
-/// A decimal number in its one spelling.
-pub fn number(text: &str) -> Option<u64> {
+/// Parses a canonical decimal number: no sign and no leading zeros.
+pub fn parse_decimal(text: &str) -> Option<u64> {
     text.parse().ok().filter(|number: &u64| number.to_string() == text)
 }
 
@@ -28,10 +28,11 @@ pub fn serialize<S: Serializer, const N: usize>(bytes: &[u8; N], serializer: S) 
 }
 
 pub fn deserialize<'de, D: Deserializer<'de>, const N: usize>(deserializer: D) -> Result<[u8; N], D::Error> {
-    array(&String::deserialize(deserializer)?).ok_or_else(|| D::Error::custom(format!("expected {N} bytes in base64")))
+    decode_array(&String::deserialize(deserializer)?)
+        .ok_or_else(|| D::Error::custom(format!("expected {N} bytes in base64")))
 }
 
-/// The same for the hashes of a path.
+/// Serializes a Merkle path as a list of base64 hashes.
 pub mod path {
     use super::*;
     use crate::merkle::Hash;
@@ -41,7 +42,8 @@ pub mod path {
     }
 
     pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Hash>, D::Error> {
-        let hashes: Option<_> = Vec::<String>::deserialize(deserializer)?.iter().map(|hash| array(hash)).collect();
+        let hashes: Option<_> =
+            Vec::<String>::deserialize(deserializer)?.iter().map(|hash| decode_array(hash)).collect();
         hashes.ok_or_else(|| D::Error::custom("expected hashes in base64"))
     }
 }

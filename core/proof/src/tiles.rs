@@ -1,4 +1,4 @@
-//! The log as files, by C2SP `tlog-tiles`: hashes in tiles of 256, and entries in bundles of as many.
+//! The log's file layout (C2SP `tlog-tiles`): tiles of 256 hashes and bundles of 256 entries.
 
 use std::fmt;
 use std::ops::Range;
@@ -10,30 +10,30 @@ pub const WIDTH: u64 = 1 << HEIGHT;
 /// Levels of the tree that one tile spans.
 const HEIGHT: u32 = 8;
 
-/// Names a tile. The bundle of entries has the name of the tile of their hashes.
+/// The coordinates of a tile. An entry bundle has the same coordinates as the tile of its entries' hashes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Tile {
-    /// 0 for the hashes of entries; above that, the roots of the full tiles one level below.
+    /// Level 0 contains entry hashes. Each higher level contains the roots of the full tiles one level below.
     pub level: u32,
-    /// Which of that level.
+    /// The tile's index within its level.
     pub index: u64,
-    /// Hashes in it.
+    /// The number of hashes in the tile.
     pub width: u64,
 }
 
 /// A file of the log: its path and its bytes.
 pub type File = (String, Vec<u8>);
 
-/// All that it takes to add to a log: the tiles and the bundle that are not full.
+/// The right edge of the log: the partial tiles and the partial bundle, which are all that is needed to append.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Edge {
     size: u64,
-    /// By level.
+    /// The hashes of each level's partial tile.
     hashes: Vec<Vec<Hash>>,
     bundle: Vec<u8>,
 }
 
-/// The entries of a bundle; none if it is no bundle.
+/// Splits a bundle into its entries. Returns `None` if it is malformed.
 pub fn entries(mut bundle: &[u8]) -> Option<Vec<&[u8]>> {
     let mut entries = Vec::new();
     while !bundle.is_empty() {
@@ -45,21 +45,22 @@ pub fn entries(mut bundle: &[u8]) -> Option<Vec<&[u8]>> {
     Some(entries)
 }
 
-/// Where the hashes lie that make the root of a subtree, in a log of this size. [`join`] makes the root of theirs.
+/// Locates the hashes needed for the root of the subtree `leaves` in a log of `size` entries. Each part is a range
+/// within a tile, and [`join`] combines the parts' roots.
 pub fn cover(mut leaves: Range<u64>, size: u64) -> Vec<(Tile, Range<usize>)> {
     let mut parts = Vec::new();
     while !leaves.is_empty() {
         let height = (leaves.end - leaves.start).ilog2();
         let level = height / HEIGHT;
         let first = leaves.start >> (level * HEIGHT);
-        let within = (first % WIDTH) as usize;
-        parts.push((Tile::holding(level, first, size), within..within + (1 << (height % HEIGHT))));
+        let offset = (first % WIDTH) as usize;
+        parts.push((Tile::containing(level, first, size), offset..offset + (1 << (height % HEIGHT))));
         leaves.start += 1 << height;
     }
     parts
 }
 
-/// The root of a subtree, from those of its parts.
+/// Computes a subtree's root from the roots of the parts returned by [`cover`].
 pub fn join(roots: Vec<Hash>) -> Hash {
     roots.into_iter().rev().reduce(|right, left| merkle::node(&left, &right)).unwrap_or(Tree::default().root)
 }
@@ -67,36 +68,36 @@ pub fn join(roots: Vec<Hash>) -> Hash {
 // === impl Tile ===
 
 impl Tile {
-    /// The tile with a hash of this level, in a log of this size.
-    pub fn holding(level: u32, hash: u64, size: u64) -> Tile {
-        let index = hash / WIDTH;
+    /// Returns the tile that contains hash `hash_index` of `level`, in a log of `size` entries.
+    pub fn containing(level: u32, hash_index: u64, size: u64) -> Tile {
+        let index = hash_index / WIDTH;
         Tile { level, index, width: ((size >> (level * HEIGHT)) - index * WIDTH).min(WIDTH) }
     }
 
-    /// The tiles of a log of this size that are not full, from below.
+    /// Returns the partial tiles of a log of `size` entries, lowest level first.
     pub fn partial(size: u64) -> impl Iterator<Item = Tile> {
-        let last = move |level| Tile::holding(level, size >> (level * HEIGHT), size);
+        let last = move |level| Tile::containing(level, size >> (level * HEIGHT), size);
         (0..u64::BITS / HEIGHT).map(last).filter(|tile| tile.width > 0)
     }
 
-    /// The same tile once it is full. It begins with the same hashes.
+    /// Returns the full-width version of this tile, which starts with the same hashes.
     pub fn full(self) -> Tile {
         Tile { width: WIDTH, ..self }
     }
 
-    /// Where its hashes are.
+    /// Returns the path of the tile's hash file.
     pub fn path(self) -> String {
         format!("tile/{}/{self}", self.level)
     }
 
-    /// Where the entries are whose hashes it holds.
+    /// Returns the path of the corresponding entry bundle.
     pub fn bundle_path(self) -> String {
         format!("tile/entries/{self}")
     }
 }
 
 impl fmt::Display for Tile {
-    /// 1234067 is `x001/x234/067`, so that no folder grows large.
+    /// Formats 1234067 as `x001/x234/067`, to keep directories small.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for group in (1..=self.index.checked_ilog10().unwrap_or(0) / 3).rev() {
             write!(f, "x{:03}/", self.index / 1_000u64.pow(group) % 1_000)?;
@@ -109,24 +110,25 @@ impl fmt::Display for Tile {
 // === impl Edge ===
 
 impl Edge {
-    /// The edge of a tree, from the hashes of its [`Tile::partial`] and the entries of the last bundle; none unless they are that tree's.
-    pub fn of(tree: &Tree, tiles: Vec<(Tile, Vec<Hash>)>, entries: &[&[u8]]) -> Option<Edge> {
+    /// Restores the edge from the hashes of the partial tiles ([`Tile::partial`]) and the entries of the last bundle.
+    /// Returns `None` if they do not match `tree`.
+    pub fn from_tiles(tree: &Tree, tiles: Vec<(Tile, Vec<Hash>)>, entries: &[&[u8]]) -> Option<Edge> {
         if !tiles.iter().map(|(tile, hashes)| Tile { width: hashes.len() as u64, ..*tile }).eq(Tile::partial(tree.size))
         {
             return None;
         }
         let mut edge = Edge { size: tree.size, ..Edge::default() };
         for (tile, hashes) in tiles {
-            *edge.level(tile.level) = hashes;
+            *edge.level_mut(tile.level) = hashes;
         }
-        entries.iter().for_each(|entry| edge.bundle(entry));
-        let are_its_entries = entries.iter().map(|entry| merkle::leaf(entry)).eq(edge.hashes(0).iter().copied());
-        (are_its_entries && edge.tree() == *tree).then_some(edge)
+        entries.iter().for_each(|entry| edge.append_to_bundle(entry));
+        let entries_match = entries.iter().map(|entry| merkle::leaf(entry)).eq(edge.hashes(0).iter().copied());
+        (entries_match && edge.tree() == *tree).then_some(edge)
     }
 
     /// The tree of all entries.
     pub fn tree(&self) -> Tree {
-        let part = |(tile, within): (Tile, Range<usize>)| merkle::root(&self.hashes(tile.level)[within]);
+        let part = |(tile, range): (Tile, Range<usize>)| merkle::root(&self.hashes(tile.level)[range]);
         Tree { size: self.size, root: join(cover(0..self.size, self.size).into_iter().map(part).collect()) }
     }
 
@@ -135,32 +137,32 @@ impl Edge {
         self.hashes.get(level as usize).map_or(&[], Vec::as_slice)
     }
 
-    /// Adds an entry. The files that are full by it.
+    /// Appends an entry and returns the files that it completes.
     ///
     /// # Panics
-    /// If it has more than 65,535 bytes.
+    /// If the entry is longer than 65,535 bytes.
     pub fn push(&mut self, entry: &[u8]) -> Vec<File> {
-        self.bundle(entry);
-        self.level(0).push(merkle::leaf(entry));
+        self.append_to_bundle(entry);
+        self.level_mut(0).push(merkle::leaf(entry));
         self.size += 1;
         let mut files = Vec::new();
         for level in 0.. {
-            if (self.level(level).len() as u64) < WIDTH {
+            if (self.level_mut(level).len() as u64) < WIDTH {
                 break;
             }
-            let tile = Tile::holding(level, (self.size >> (level * HEIGHT)) - 1, self.size);
+            let tile = Tile::containing(level, (self.size >> (level * HEIGHT)) - 1, self.size);
             if level == 0 {
                 files.push((tile.bundle_path(), std::mem::take(&mut self.bundle)));
             }
-            let hashes = std::mem::take(self.level(level));
+            let hashes = std::mem::take(self.level_mut(level));
             files.push((tile.path(), hashes.concat()));
-            self.level(level + 1).push(merkle::root(&hashes));
+            self.level_mut(level + 1).push(merkle::root(&hashes));
         }
         files
     }
 
-    /// The files that are not full.
-    pub fn files(&self) -> Vec<File> {
+    /// Returns the files of the partial tiles and the partial bundle.
+    pub fn partial_files(&self) -> Vec<File> {
         let mut files = Vec::new();
         for tile in Tile::partial(self.size) {
             if tile.level == 0 {
@@ -171,13 +173,13 @@ impl Edge {
         files
     }
 
-    fn bundle(&mut self, entry: &[u8]) {
+    fn append_to_bundle(&mut self, entry: &[u8]) {
         let length = u16::try_from(entry.len()).expect("an entry is a few hundred bytes");
         self.bundle.extend_from_slice(&length.to_be_bytes());
         self.bundle.extend_from_slice(entry);
     }
 
-    fn level(&mut self, level: u32) -> &mut Vec<Hash> {
+    fn level_mut(&mut self, level: u32) -> &mut Vec<Hash> {
         let level = level as usize;
         if self.hashes.len() <= level {
             self.hashes.resize(level + 1, Vec::new());
@@ -192,12 +194,12 @@ mod tests {
 
     use super::*;
 
-    /// A log of so many entries: its edge, its files, and the hashes of its entries.
-    fn log(size: u64) -> (Edge, HashMap<String, Vec<u8>>, Vec<Hash>) {
+    /// Builds a log of `size` entries. Returns its edge, files and leaf hashes.
+    fn build_log(size: u64) -> (Edge, HashMap<String, Vec<u8>>, Vec<Hash>) {
         let mut edge = Edge::default();
-        let mut files: HashMap<_, _> = (0..size).flat_map(|at| edge.push(&at.to_be_bytes())).collect();
-        files.extend(edge.files());
-        (edge, files, (0..size).map(|at| merkle::leaf(&at.to_be_bytes())).collect())
+        let mut files: HashMap<_, _> = (0..size).flat_map(|index| edge.push(&index.to_be_bytes())).collect();
+        files.extend(edge.partial_files());
+        (edge, files, (0..size).map(|index| merkle::leaf(&index.to_be_bytes())).collect())
     }
 
     fn hashes(files: &HashMap<String, Vec<u8>>, tile: Tile) -> Vec<Hash> {
@@ -205,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn tiles_have_the_names_and_widths_of_the_specification() {
+    fn tile_paths_match_the_specification() {
         assert_eq!(Tile { level: 1, index: 1_234_067, width: 8 }.path(), "tile/1/x001/x234/067.p/8");
         assert_eq!(Tile { level: 0, index: 0, width: WIDTH }.bundle_path(), "tile/entries/000");
         let partial = |size| Tile::partial(size).map(Tile::path).collect::<Vec<_>>();
@@ -214,30 +216,30 @@ mod tests {
     }
 
     #[test]
-    fn the_files_give_the_root_and_every_path() {
+    fn tiles_yield_root_and_inclusion_paths() {
         for size in [0, 1, 2, 255, 256, 257, 700, 66_000] {
-            let (edge, files, leaves) = log(size);
+            let (edge, files, leaves) = build_log(size);
             let tree = edge.tree();
             assert_eq!(tree, Tree { size, root: merkle::root(&leaves) });
-            let part = |(tile, within): (Tile, Range<usize>)| merkle::root(&hashes(&files, tile)[within]);
+            let part = |(tile, range): (Tile, Range<usize>)| merkle::root(&hashes(&files, tile)[range]);
             let subtree = |leaves| join(cover(leaves, size).into_iter().map(part).collect());
-            for at in [0, size / 3, size.saturating_sub(1)].into_iter().filter(|at| *at < size) {
-                let path: Vec<Hash> = merkle::inclusion(at, size).into_iter().map(subtree).collect();
-                assert!(tree.includes(at, &leaves[at as usize], &path), "{at} of {size}");
+            for index in [0, size / 3, size.saturating_sub(1)].into_iter().filter(|index| *index < size) {
+                let path: Vec<Hash> = merkle::inclusion(index, size).into_iter().map(subtree).collect();
+                assert!(tree.includes(index, &leaves[index as usize], &path), "{index} of {size}");
             }
         }
     }
 
     #[test]
-    fn an_edge_is_taken_up_again_only_from_its_own_files() {
-        let (edge, files, _) = log(700);
+    fn edge_is_restored_only_from_matching_files() {
+        let (edge, files, _) = build_log(700);
         let tiles = || Tile::partial(700).map(|tile| (tile, hashes(&files, tile))).collect::<Vec<_>>();
-        let entries = entries(&files["tile/entries/002.p/188"]).expect("a bundle");
-        assert_eq!(Edge::of(&edge.tree(), tiles(), &entries), Some(edge.clone()));
-        assert_eq!(Edge::of(&edge.tree(), tiles(), &entries[1..]), None);
-        assert_eq!(Edge::of(&edge.tree(), tiles()[..1].to_vec(), &entries), None);
-        let mut changed = tiles();
-        changed[1].1[0][0] ^= 1;
-        assert_eq!(Edge::of(&edge.tree(), changed, &entries), None);
+        let entries = entries(&files["tile/entries/002.p/188"]).expect("valid bundle");
+        assert_eq!(Edge::from_tiles(&edge.tree(), tiles(), &entries), Some(edge.clone()));
+        assert_eq!(Edge::from_tiles(&edge.tree(), tiles(), &entries[1..]), None);
+        assert_eq!(Edge::from_tiles(&edge.tree(), tiles()[..1].to_vec(), &entries), None);
+        let mut tampered = tiles();
+        tampered[1].1[0][0] ^= 1;
+        assert_eq!(Edge::from_tiles(&edge.tree(), tampered, &entries), None);
     }
 }

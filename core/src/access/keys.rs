@@ -1,4 +1,4 @@
-//! The keys that the catalog holds: who has which, never the keys themselves.
+//! API key records in the catalog. They contain each key's owner and digest, never the secret.
 
 use std::fmt;
 use std::str::FromStr;
@@ -10,40 +10,40 @@ use super::{ApiKey, Principal, Role};
 use crate::ids::TenantId;
 use crate::shared_map::SharedMap;
 
-/// Names a key where it is shown: in lists, logs and metrics.
+/// The public ID of an API key, shown in listings, logs and metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct KeyId(pub u64);
 
-/// A key, as the catalog knows it.
+/// The stored metadata of an API key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyRecord {
-    /// Its public id: the beginning of the digest.
+    /// The public ID: the first 8 bytes of the digest.
     pub id: KeyId,
-    /// Whose it is, in words for people. A key and its successor have the same.
+    /// A human-readable name for the key's owner. A rotated key and its replacement share it.
     pub name: String,
-    /// The tenant that it calls for; none if it is one of the whole cluster.
+    /// The tenant that the key is restricted to, or `None` for a cluster-wide key.
     pub tenant: Option<TenantId>,
-    /// What it is for.
+    /// Determines the key's permissions.
     pub role: Role,
-    /// HMAC-SHA256 of the key under the cluster's.
+    /// HMAC-SHA256 of the API key, keyed with the cluster key.
     #[serde(with = "serde_bytes")]
     pub digest: [u8; 32],
-    /// When it was made, milliseconds since 1970.
+    /// Creation time, in Unix milliseconds.
     pub created_ms: u64,
-    /// When it ends, milliseconds since 1970.
+    /// Expiration time, in Unix milliseconds.
     pub expires_ms: Option<u64>,
-    /// When it was revoked, milliseconds since 1970.
+    /// Revocation time, in Unix milliseconds.
     pub revoked_ms: Option<u64>,
-    /// Numbers that it may ask about each second, on each router.
+    /// Rate limit in phone numbers per second, enforced separately on each router.
     pub numbers_per_s: Option<u32>,
 }
 
-/// All keys.
+/// All API keys of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Keys {
-    /// The catalog's revision at which one of them changed last.
+    /// The catalog revision of the last change to any key.
     pub revision: u64,
-    /// By id. There can be thousands.
+    /// The records by ID. There can be thousands.
     pub all: SharedMap<KeyId, Arc<KeyRecord>>,
     /// The secrets of earlier clusters, under which restored keys were hashed; newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -53,29 +53,29 @@ pub struct Keys {
 // === impl Keys ===
 
 impl Keys {
-    /// The record of a key, live or not.
+    /// Looks up the record of `key`, even if it is expired or revoked.
     pub fn find(&self, key: &ApiKey, cluster_key: &[u8; 32]) -> Option<&Arc<KeyRecord>> {
         std::iter::once(cluster_key).chain(&self.inherited).find_map(|secret| {
             let digest = key.digest(secret);
-            self.all.get(&ApiKey::id(&digest)).filter(|known| is_same(&known.digest, &digest))
+            self.all.get(&ApiKey::id(&digest)).filter(|record| constant_time_eq(&record.digest, &digest))
         })
     }
 }
 
-/// Compares secrets: it takes the same time wherever the first difference lies.
-pub fn is_same(one: &[u8], other: &[u8]) -> bool {
-    one.len() == other.len() && one.iter().zip(other).fold(0, |differ, (one, other)| differ | (one ^ other)) == 0
+/// Compares secrets in a time that does not depend on where they differ.
+pub fn constant_time_eq(a: &[u8], b: &[u8]) -> bool {
+    a.len() == b.len() && a.iter().zip(b).fold(0, |diff, (a, b)| diff | (a ^ b)) == 0
 }
 
 // === impl KeyRecord ===
 
 impl KeyRecord {
-    /// Whether it is good at this time, milliseconds since 1970.
-    pub fn is_live(&self, now_ms: u64) -> bool {
-        self.revoked_ms.is_none() && self.expires_ms.is_none_or(|end| end > now_ms)
+    /// Whether the key is neither revoked nor expired at `now_ms` (Unix milliseconds).
+    pub fn is_active(&self, now_ms: u64) -> bool {
+        self.revoked_ms.is_none() && self.expires_ms.is_none_or(|expires_ms| expires_ms > now_ms)
     }
 
-    /// Whoever has it.
+    /// The principal that this key authenticates.
     pub fn principal(&self) -> Principal {
         Principal {
             key: Some(self.id),
@@ -95,7 +95,7 @@ impl fmt::Display for KeyId {
     }
 }
 
-/// Text that is no key's id.
+/// The string is not a valid key ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected a key ID (16 hexadecimal digits, as shown by `dnc key list`), not the key itself")]
 pub struct ParseKeyIdError;
@@ -116,11 +116,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_is_read_as_it_is_written() {
+    fn key_id_round_trips() {
         let id = KeyId(0x0123_4567_89ab_cdef);
         assert_eq!(id.to_string().parse(), Ok(id));
-        for other in ["", "+123456789abcdef", "0123456789abcde", "0123456789abcdeg"] {
-            assert_eq!(other.parse::<KeyId>(), Err(ParseKeyIdError));
+        for invalid in ["", "+123456789abcdef", "0123456789abcde", "0123456789abcdeg"] {
+            assert_eq!(invalid.parse::<KeyId>(), Err(ParseKeyIdError));
         }
     }
 }

@@ -1,7 +1,8 @@
-//! Who may do what: roles and their permissions, API keys, and how fast each may ask.
+//! Access control: roles, permissions, API keys and per-key rate limits.
 //!
-//! Pure: nothing here reads a clock, makes chance or knows of a connection. Start at [`Role::permissions`], the one table of roles, and
-//! at [`Principal::check`], which every call is held against. Which door needs which permission is in the router.
+//! This module is pure: it uses no clock, randomness or network. Start at [`Role::permissions`], which defines the
+//! roles, and at [`Principal::check`], which authorizes every request. Each endpoint declares its required permission
+//! in its .proto file.
 
 mod api_key;
 mod keys;
@@ -12,112 +13,112 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::api_key::{ApiKey, BadApiKey};
-pub use self::keys::{KeyId, KeyRecord, Keys, ParseKeyIdError, is_same};
-pub use self::rate::Rate;
+pub use self::api_key::{ApiKey, ParseApiKeyError};
+pub use self::keys::{KeyId, KeyRecord, Keys, ParseKeyIdError, constant_time_eq};
+pub use self::rate::RateLimiter;
 use crate::ids::TenantId;
 
-/// The feature level from which on a catalog holds keys.
+/// The lowest cluster feature level that supports API keys.
 pub const LEVEL: u32 = 2;
-/// Most keys that a catalog holds.
+/// The maximum number of API keys in the catalog.
 pub const MAX_KEYS: usize = 10_000;
 /// The number of restores that a key survives.
-pub const MAX_INHERITED: usize = 8;
+pub const MAX_INHERITED_SECRETS: usize = 8;
 
-/// What a call may need.
+/// A permission that a request may require.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Permission {
-    /// `dnc:check`: ask whether numbers may be called, and enter the opt-out of somebody who was called.
+    /// `dnc:check`: check whether numbers may be called, and record the opt-out of a called party.
     Check,
-    /// `dnc:read`: see lists, rules, figures and how the cluster stands.
+    /// `dnc:read`: read lists, rules, statistics and cluster status.
     Read,
     /// `dnc:write`: change lists, opt-outs, exemptions and rules.
     Write,
-    /// `dnc:stream`: follow events.
+    /// `dnc:stream`: subscribe to events.
     Stream,
-    /// `compliance:read`: see who opted out, when and why, and the reports.
+    /// `compliance:read`: read reports, and see who opted out, when and why.
     Compliance,
-    /// `cluster:admin`: change nodes, tenants, backups and upgrades.
+    /// `cluster:admin`: manage nodes, tenants, backups and upgrades.
     Cluster,
-    /// `keys:admin`: make and revoke keys, none of which can do more than the one that makes it.
+    /// `keys:admin`: create and revoke keys. A new key cannot have more access than its creator.
     Keys,
 }
 
-/// What a key is for.
+/// A named set of permissions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
-    /// Everything.
+    /// Has every permission.
     Admin,
-    /// Keeps the lists, and answers for them.
+    /// Maintains the lists and is accountable for them.
     Compliance,
-    /// Calls people: dialers and call exchanges.
+    /// Places calls: dialers and phone switches.
     Telephony,
-    /// Watches, and revokes keys.
+    /// Monitors activity and revokes keys.
     Security,
-    /// Runs the machines.
+    /// Operates the cluster.
     Operator,
-    /// Looks and changes nothing: monitoring, consoles.
+    /// Read-only access, for monitoring and consoles.
     Reader,
 }
 
-/// Of whom something is that a call reads or changes.
+/// The scope of the resources that a request reads or changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reach {
-    /// Of one tenant.
+pub enum AccessScope {
+    /// Resources of one tenant.
     Tenant,
-    /// Of the whole cluster, so that no tenant's key will do.
+    /// Cluster-wide resources, which a tenant's key cannot access.
     Cluster,
 }
 
-/// What a call needs.
+/// The access that a request requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Access {
-    /// The permission.
+    /// One of the client's roles must have this permission.
     pub permission: Permission,
-    /// Whose things it is about.
-    pub reach: Reach,
+    /// Whether the permission is required for one tenant or for the whole cluster.
+    pub scope: AccessScope,
 }
 
-/// Who calls.
+/// The identity and roles of an API client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Principal {
-    /// Their key's id; none if it is not one of the catalog's.
+    /// The ID of the client's API key, or `None` if its credential is not a key in the catalog.
     pub key: Option<KeyId>,
     /// The key's name.
     pub name: String,
-    /// The tenant whose key it is; none if it is one of the whole cluster.
+    /// The tenant that the client is restricted to, or `None` for cluster-wide access.
     pub tenant: Option<TenantId>,
-    /// What it is for.
+    /// The primary role.
     pub role: Role,
-    /// The further roles of a token that has several. Their permissions add up.
+    /// The additional roles of a token that has several. The client has the union of their permissions.
     pub other_roles: Vec<Role>,
 }
 
-/// Why somebody may not do what they ask for.
+/// The reason that a request is not authorized.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Denied {
-    /// Their role lacks a permission.
+pub enum AccessDeniedError {
+    /// None of the client's roles has the required permission.
     #[error("this request requires the permission {permission}, which the role {role} does not have")]
     Permission {
-        /// Their role.
+        /// The client's primary role.
         role: Role,
-        /// What it lacks.
+        /// The missing permission.
         permission: Permission,
     },
-    /// It is about more than their tenant.
+    /// The request needs cluster-wide access, but the client is restricted to one tenant.
     #[error("this request requires the permission {0} for the whole cluster, but this key is limited to one tenant")]
-    Reach(Permission),
+    Scope(Permission),
 }
 
 // === impl Role ===
 
 impl Role {
-    /// All of them.
+    /// Every role.
     pub const ALL: [Role; 6] =
         [Role::Admin, Role::Compliance, Role::Telephony, Role::Security, Role::Operator, Role::Reader];
 
-    /// What keys of this role may do: the one table of it.
+    /// The permissions that this role grants. This is the only definition of that mapping.
     pub const fn permissions(self) -> &'static [Permission] {
         use Permission::*;
         match self {
@@ -130,7 +131,7 @@ impl Role {
         }
     }
 
-    /// Its name.
+    /// The role's name in the API.
     pub const fn as_str(self) -> &'static str {
         match self {
             Role::Admin => "admin",
@@ -149,7 +150,7 @@ impl fmt::Display for Role {
     }
 }
 
-/// A text that names no role.
+/// The string is not a role name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("must be admin, compliance, telephony, security, operator or reader")]
 pub struct ParseRoleError;
@@ -165,7 +166,7 @@ impl FromStr for Role {
 // === impl Permission ===
 
 impl Permission {
-    /// All of them.
+    /// Every permission.
     pub const ALL: [Permission; 7] = [
         Permission::Check,
         Permission::Read,
@@ -194,37 +195,39 @@ impl fmt::Display for Permission {
 // === impl Principal ===
 
 impl Principal {
-    /// An admin of the whole cluster who has no key of the catalog.
+    /// Creates a cluster-wide admin that has no API key in the catalog.
     pub fn admin(name: &str) -> Principal {
         Principal { key: None, name: name.into(), tenant: None, role: Role::Admin, other_roles: Vec::new() }
     }
 
-    /// All of their roles.
+    /// The primary role, followed by any additional roles.
     pub fn roles(&self) -> impl Iterator<Item = Role> {
         std::iter::once(self.role).chain(self.other_roles.iter().copied())
     }
 
-    /// Whether they may do what needs this.
-    pub fn check(&self, needed: Access) -> Result<(), Denied> {
-        let Access { permission, reach } = needed;
+    /// Checks that this principal has the required access.
+    pub fn check(&self, required: Access) -> Result<(), AccessDeniedError> {
+        let Access { permission, scope } = required;
         if !self.roles().any(|role| role.permissions().contains(&permission)) {
-            return Err(Denied::Permission { role: self.role, permission });
+            return Err(AccessDeniedError::Permission { role: self.role, permission });
         }
-        if reach == Reach::Cluster && self.tenant.is_some() {
-            return Err(Denied::Reach(permission));
+        if scope == AccessScope::Cluster && self.tenant.is_some() {
+            return Err(AccessDeniedError::Scope(permission));
         }
         Ok(())
     }
 
-    /// Whether they may make a key of this role for this tenant, or for the whole cluster: nobody grants what they do not hold.
-    pub fn check_grant(&self, role: Role, tenant: Option<TenantId>) -> Result<(), Denied> {
-        let reach = if tenant.is_some() && tenant == self.tenant { Reach::Tenant } else { Reach::Cluster };
-        role.permissions().iter().try_for_each(|permission| self.check(Access { permission: *permission, reach }))
+    /// Checks that this principal may create a key with `role` for `tenant` (`None` means cluster-wide). A principal
+    /// cannot grant access that it does not have.
+    pub fn check_grant(&self, role: Role, tenant: Option<TenantId>) -> Result<(), AccessDeniedError> {
+        let scope = if tenant.is_some() && tenant == self.tenant { AccessScope::Tenant } else { AccessScope::Cluster };
+        role.permissions().iter().try_for_each(|permission| self.check(Access { permission: *permission, scope }))
     }
 }
 
 impl fmt::Display for Principal {
-    /// As the audit log names them. A key and its successor have one name, so the id is with it.
+    /// Formats the principal for the audit log. Includes the key ID, because a rotated key and its replacement share a
+    /// name.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.name)?;
         self.key.map_or(Ok(()), |id| write!(f, " {id}"))
@@ -237,39 +240,43 @@ mod tests {
 
     const ACME: Option<TenantId> = Some(TenantId(7));
 
-    fn key(role: Role, tenant: Option<TenantId>) -> Principal {
+    fn principal(role: Role, tenant: Option<TenantId>) -> Principal {
         Principal { key: Some(KeyId(1)), name: "k".into(), tenant, role, other_roles: Vec::new() }
     }
 
     #[test]
-    fn a_key_opens_what_its_role_has_the_permission_for_and_nothing_else() {
-        let check = Access { permission: Permission::Check, reach: Reach::Tenant };
-        assert_eq!(key(Role::Telephony, ACME).check(check), Ok(()));
-        let denied = key(Role::Reader, None).check(check).expect_err("a reader asks nothing");
+    fn role_grants_only_its_permissions() {
+        let check = Access { permission: Permission::Check, scope: AccessScope::Tenant };
+        assert_eq!(principal(Role::Telephony, ACME).check(check), Ok(()));
+        let denied =
+            principal(Role::Reader, None).check(check).expect_err("a reader should not be allowed to check numbers");
         assert!(denied.to_string().contains("dnc:check"), "{denied}");
     }
 
     #[test]
-    fn what_is_the_whole_clusters_is_not_for_a_tenants_admin() {
-        let nodes = Access { permission: Permission::Cluster, reach: Reach::Cluster };
-        assert_eq!(key(Role::Admin, None).check(nodes), Ok(()));
-        assert_eq!(key(Role::Admin, ACME).check(nodes), Err(Denied::Reach(Permission::Cluster)));
+    fn tenant_admin_has_no_cluster_access() {
+        let nodes = Access { permission: Permission::Cluster, scope: AccessScope::Cluster };
+        assert_eq!(principal(Role::Admin, None).check(nodes), Ok(()));
+        assert_eq!(principal(Role::Admin, ACME).check(nodes), Err(AccessDeniedError::Scope(Permission::Cluster)));
     }
 
     #[test]
-    fn nobody_grants_what_they_do_not_hold() {
+    fn principal_cannot_grant_more_than_it_has() {
         for role in Role::ALL {
-            assert_eq!(key(Role::Admin, None).check_grant(role, ACME), Ok(()));
-            assert_eq!(key(Role::Admin, ACME).check_grant(role, ACME), Ok(()));
-            assert!(key(Role::Admin, ACME).check_grant(role, None).is_err(), "{role} for the whole cluster");
-            assert!(key(Role::Admin, ACME).check_grant(role, Some(TenantId(8))).is_err(), "{role} for another tenant");
+            assert_eq!(principal(Role::Admin, None).check_grant(role, ACME), Ok(()));
+            assert_eq!(principal(Role::Admin, ACME).check_grant(role, ACME), Ok(()));
+            assert!(principal(Role::Admin, ACME).check_grant(role, None).is_err(), "{role} for the whole cluster");
+            assert!(
+                principal(Role::Admin, ACME).check_grant(role, Some(TenantId(8))).is_err(),
+                "{role} for another tenant"
+            );
         }
-        assert_eq!(key(Role::Security, None).check_grant(Role::Reader, None), Ok(()));
-        assert!(key(Role::Security, None).check_grant(Role::Telephony, ACME).is_err());
+        assert_eq!(principal(Role::Security, None).check_grant(Role::Reader, None), Ok(()));
+        assert!(principal(Role::Security, None).check_grant(Role::Telephony, ACME).is_err());
     }
 
     #[test]
-    fn a_role_is_read_as_it_is_written() {
+    fn role_name_round_trips() {
         for role in Role::ALL {
             assert_eq!(role.to_string().parse(), Ok(role));
         }

@@ -1,44 +1,46 @@
-//! How fast a key may ask: the generic cell rate algorithm (ITU-T I.371), one number kept for each key.
+//! Per-key rate limiting with the generic cell rate algorithm (GCRA, ITU-T I.371), which needs one integer of state per
+//! key.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// What may be asked ahead of its time: as much as one second allows.
-const BURST: u64 = NANOS;
-const NANOS: u64 = 1_000_000_000;
+/// Burst tolerance: a client may run 1 second ahead of its rate.
+const BURST_NANOS: u64 = NANOS_PER_SEC;
+const NANOS_PER_SEC: u64 = 1_000_000_000;
 
-/// A limit on numbers a second, and how much of it is used.
+/// Limits the phone numbers that a client can check per second.
 ///
-/// Whoever is within it may ask about as many numbers at once as they like, and owes the time that these take. So a bulk of
-/// 1,000 counts as 1,000 checks, and no bulk is too large for a small limit.
+/// A client within its limit may send a request of any size, and the cost delays its later requests. A batch of 1,000
+/// numbers therefore counts as 1,000 checks, but no batch is too large for a small limit.
 #[derive(Debug)]
-pub struct Rate {
-    /// Nanoseconds that one number takes.
-    each: u64,
-    /// Until when all that was asked takes, nanoseconds of the caller's clock.
+pub struct RateLimiter {
+    nanos_per_number: u64,
+    /// The time at which all usage so far is paid off (GCRA's theoretical arrival time), in nanoseconds on the clock of
+    /// `now`.
     busy_until: AtomicU64,
 }
 
-// === impl Rate ===
+// === impl RateLimiter ===
 
-impl Rate {
-    /// So many numbers a second, one at least.
-    pub fn new(numbers_per_s: u32) -> Rate {
-        Rate { each: NANOS / u64::from(numbers_per_s.max(1)), busy_until: AtomicU64::new(0) }
+impl RateLimiter {
+    /// Creates a limiter. A rate of 0 is treated as 1.
+    pub fn new(numbers_per_s: u32) -> RateLimiter {
+        RateLimiter { nanos_per_number: NANOS_PER_SEC / u64::from(numbers_per_s.max(1)), busy_until: AtomicU64::new(0) }
     }
 
-    /// How long to wait until something may be asked; nothing if it may be now. `now`: since any moment, the same for all calls.
-    pub fn wait(&self, now: Duration) -> Duration {
-        let allowed = nanos(now).saturating_add(BURST);
+    /// The delay until the next request is allowed, or zero if it is allowed now. `now` can be measured from any epoch,
+    /// as long as all calls use the same one.
+    pub fn wait_time(&self, now: Duration) -> Duration {
+        let allowed = nanos(now).saturating_add(BURST_NANOS);
         Duration::from_nanos(self.busy_until.load(Ordering::Relaxed).saturating_sub(allowed))
     }
 
-    /// Counts numbers that are asked about.
+    /// Charges a request for `numbers` phone numbers against the limit.
     pub fn spend(&self, numbers: usize, now: Duration) {
-        let cost = self.each.saturating_mul(numbers as u64);
-        let later = |busy: u64| Some(busy.max(nanos(now)).saturating_add(cost));
-        // It never fails: there is always a later time.
-        let _ = self.busy_until.fetch_update(Ordering::Relaxed, Ordering::Relaxed, later);
+        let cost = self.nanos_per_number.saturating_mul(numbers as u64);
+        let advance = |busy: u64| Some(busy.max(nanos(now)).saturating_add(cost));
+        // Cannot fail, because the closure always returns `Some`.
+        let _ = self.busy_until.fetch_update(Ordering::Relaxed, Ordering::Relaxed, advance);
     }
 }
 
@@ -53,24 +55,24 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
 
     #[test]
-    fn a_second_may_be_asked_at_once_and_then_each_number_in_its_time() {
-        let rate = Rate::new(10);
-        let mut asked = 0;
-        while rate.wait(SECOND).is_zero() {
+    fn allows_one_second_burst_then_steady_rate() {
+        let rate = RateLimiter::new(10);
+        let mut admitted = 0;
+        while rate.wait_time(SECOND).is_zero() {
             rate.spend(1, SECOND);
-            asked += 1;
+            admitted += 1;
         }
-        assert_eq!(asked, 11);
-        assert_eq!(rate.wait(SECOND), SECOND / 10);
-        assert!(rate.wait(SECOND + SECOND / 10).is_zero());
+        assert_eq!(admitted, 11);
+        assert_eq!(rate.wait_time(SECOND), SECOND / 10);
+        assert!(rate.wait_time(SECOND + SECOND / 10).is_zero());
     }
 
     #[test]
-    fn a_bulk_counts_as_its_numbers_and_is_paid_for_afterwards() {
-        let rate = Rate::new(100);
-        assert!(rate.wait(SECOND).is_zero());
+    fn batch_cost_delays_later_requests() {
+        let rate = RateLimiter::new(100);
+        assert!(rate.wait_time(SECOND).is_zero());
         rate.spend(1_000, SECOND);
-        assert_eq!(rate.wait(SECOND), SECOND * 9);
-        assert!(rate.wait(SECOND * 10).is_zero());
+        assert_eq!(rate.wait_time(SECOND), SECOND * 9);
+        assert!(rate.wait_time(SECOND * 10).is_zero());
     }
 }

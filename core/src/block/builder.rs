@@ -1,19 +1,20 @@
-//! From numbers in any order to blocks.
+//! Builds blocks from unsorted phone numbers. A *line* is a number's last 4 digits, and a block is the set of lines
+//! that share the other digits.
 
 use std::collections::HashMap;
 use std::mem;
 
-use super::set::{DENSE_BYTES, DENSE_FROM};
+use super::set::{DENSE_BYTES, MIN_DENSE_LINES};
 use super::{Block, BlockError, BlockId, LINES};
 use crate::number::PhoneNumber;
 
-/// How many blocks a [`BlockSetBuilder`] takes unless told otherwise: twice what the whole North American plan can have
-/// in use, 2.5 GB if all were dense.
+/// The default block limit of a [`BlockSetBuilder`]: twice the usable blocks of the North American Numbering Plan, or
+/// 2.5 GB if all are dense.
 pub const DEFAULT_BLOCK_LIMIT: usize = 2_000_000;
 
-/// Collects the lines of one block, in any order, repeated or not.
+/// Collects the lines of one block, in any order and with duplicates allowed.
 ///
-/// It starts as a list and turns into bits when the list would be as large as they are.
+/// Starts as a list and switches to a bitmap when the list reaches the bitmap's size.
 #[derive(Clone)]
 pub struct BlockBuilder {
     lines: Lines,
@@ -21,39 +22,39 @@ pub struct BlockBuilder {
 
 #[derive(Clone)]
 enum Lines {
-    /// As they came: unsorted, maybe repeated, fewer than [`DENSE_FROM`].
+    /// Fewer than [`MIN_DENSE_LINES`] lines in insertion order, possibly with duplicates.
     List(Vec<u16>),
     Bits(Box<[u8; DENSE_BYTES]>),
 }
 
-/// Collects numbers into the blocks of a whole list, within a limit on their memory.
+/// Groups the numbers of a whole list into blocks. A block limit bounds memory use.
 pub struct BlockSetBuilder {
-    /// Where in `builders` each block is.
-    places: HashMap<BlockId, u32, foldhash::fast::RandomState>,
+    /// Each block's index in `builders`.
+    indexes: HashMap<BlockId, u32, foldhash::fast::RandomState>,
     builders: Vec<BlockBuilder>,
-    /// The block of the last number and its place: lists are mostly sorted, so the next number tends to be of the same
-    /// block.
+    /// Caches the block and index of the last number. Lists are mostly sorted, so the next number is usually in the
+    /// same block.
     last: Option<(BlockId, usize)>,
     limit: usize,
 }
 
-/// A list whose numbers spread over more blocks than the builder may hold.
+/// The list spans more blocks than the builder's limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the numbers span more than {limit} blocks of 10,000")]
-pub struct TooManyBlocks {
-    /// The limit that was set.
+pub struct TooManyBlocksError {
+    /// The maximum number of blocks.
     pub limit: usize,
 }
 
 // === impl BlockBuilder ===
 
 impl BlockBuilder {
-    /// A builder without lines.
+    /// Creates an empty builder.
     pub fn new() -> Self {
         Self { lines: Lines::List(Vec::new()) }
     }
 
-    /// Adds a line; refuses one of 10,000 or more.
+    /// Adds a line. Fails if it is 10,000 or more.
     pub fn insert(&mut self, line: u16) -> Result<(), BlockError> {
         if line >= LINES {
             return Err(BlockError::Line);
@@ -62,7 +63,7 @@ impl BlockBuilder {
         Ok(())
     }
 
-    /// Adds a number's line. That the number belongs to this block is the caller's care.
+    /// Adds a number's line. The caller must ensure that the number belongs to this block.
     #[inline]
     pub fn insert_number(&mut self, number: PhoneNumber) {
         self.insert_line(number.line());
@@ -72,7 +73,7 @@ impl BlockBuilder {
     pub fn build(self) -> Block {
         let mut list = match self.lines {
             Lines::List(list) => list,
-            // Repeated lines can have filled the list early, so bits may hold fewer lines than a dense block.
+            // Duplicates may have triggered the switch to a bitmap, so the result can still be sparse.
             Lines::Bits(bits) => return Block::from_bits(&bits),
         };
         list.sort_unstable();
@@ -81,14 +82,14 @@ impl BlockBuilder {
         Block::from_canonical(&bytes)
     }
 
-    /// `line` is below 10,000.
+    /// `line` must be below 10,000.
     #[inline]
     fn insert_line(&mut self, line: u16) {
         match &mut self.lines {
             Lines::Bits(bits) => bits[usize::from(line >> 3)] |= 1 << (line & 7),
             Lines::List(list) => {
                 list.push(line);
-                if list.len() == DENSE_FROM {
+                if list.len() == MIN_DENSE_LINES {
                     let mut bits = Box::new([0; DENSE_BYTES]);
                     for line in mem::take(list) {
                         bits[usize::from(line >> 3)] |= 1 << (line & 7);
@@ -114,53 +115,53 @@ impl BlockSetBuilder {
         Self::with_limit(DEFAULT_BLOCK_LIMIT)
     }
 
-    /// A builder for up to `limit` blocks (four billion at most).
+    /// A builder for up to `limit` blocks, capped at `u32::MAX`.
     pub fn with_limit(limit: usize) -> Self {
         let limit = limit.min(u32::MAX as usize);
-        Self { places: HashMap::default(), builders: Vec::new(), last: None, limit }
+        Self { indexes: HashMap::default(), builders: Vec::new(), last: None, limit }
     }
 
-    /// Adds a number; repeated numbers count once. An error leaves the builder as it was.
+    /// Adds a number, ignoring duplicates. On error, the builder is unchanged.
     #[inline]
-    pub fn insert(&mut self, number: PhoneNumber) -> Result<(), TooManyBlocks> {
+    pub fn insert(&mut self, number: PhoneNumber) -> Result<(), TooManyBlocksError> {
         let block = number.block();
-        let place = match self.last {
-            Some((last, place)) if last == block => place,
-            _ => self.place_of(block)?,
+        let index = match self.last {
+            Some((last, index)) if last == block => index,
+            _ => self.find_or_add_builder(block)?,
         };
-        self.builders[place].insert_number(number);
+        self.builders[index].insert_number(number);
         Ok(())
     }
 
     /// How many blocks have numbers so far.
-    pub fn len_blocks(&self) -> usize {
+    pub fn block_count(&self) -> usize {
         self.builders.len()
     }
 
-    /// The blocks, ascending by id; none of them is empty.
+    /// Returns the blocks in ascending ID order. None is empty.
     pub fn into_sorted(mut self) -> Vec<(BlockId, Block)> {
-        let mut places: Vec<(BlockId, u32)> = mem::take(&mut self.places).into_iter().collect();
-        places.sort_unstable();
-        // Taking each builder as its block is made frees its memory at once: a national list is held once, not twice.
-        places.into_iter().map(|(id, place)| (id, mem::take(&mut self.builders[place as usize]).build())).collect()
+        let mut indexes: Vec<(BlockId, u32)> = mem::take(&mut self.indexes).into_iter().collect();
+        indexes.sort_unstable();
+        // Free each builder as soon as its block is built, so that a national list is not in memory twice.
+        indexes.into_iter().map(|(id, index)| (id, mem::take(&mut self.builders[index as usize]).build())).collect()
     }
 
-    fn place_of(&mut self, block: BlockId) -> Result<usize, TooManyBlocks> {
-        let place = match self.places.get(&block) {
-            Some(&place) => place as usize,
+    fn find_or_add_builder(&mut self, block: BlockId) -> Result<usize, TooManyBlocksError> {
+        let index = match self.indexes.get(&block) {
+            Some(&index) => index as usize,
             None => {
-                let place = self.builders.len();
-                if place >= self.limit {
-                    return Err(TooManyBlocks { limit: self.limit });
+                let index = self.builders.len();
+                if index >= self.limit {
+                    return Err(TooManyBlocksError { limit: self.limit });
                 }
-                // The limit is at most `u32::MAX`, and `place` is below it.
-                self.places.insert(block, place as u32);
+                // The cast is lossless: `index` is below the limit, which is at most `u32::MAX`.
+                self.indexes.insert(block, index as u32);
                 self.builders.push(BlockBuilder::new());
-                place
+                index
             }
         };
-        self.last = Some((block, place));
-        Ok(place)
+        self.last = Some((block, index));
+        Ok(index)
     }
 }
 

@@ -1,4 +1,4 @@
-//! The name of a block, and the shard that keeps it.
+//! Block IDs and their mapping to shards.
 
 use std::fmt;
 
@@ -9,7 +9,7 @@ use super::LINES;
 use crate::area::Area;
 use crate::number::PhoneNumber;
 
-/// A block's name: its numbers without their last four digits, so 1201555 holds +1 201 555 0000 to 9999.
+/// Identifies a block of 10,000 phone numbers by their common prefix: 1201555 contains +1 201 555 0000 to 9999.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct BlockId(pub u64);
@@ -17,22 +17,22 @@ pub struct BlockId(pub u64);
 // === impl BlockId ===
 
 impl BlockId {
-    /// The shard that keeps this block, 0 to `shards - 1`; 0 where there are no shards.
+    /// The shard that stores this block, in `0..shards`. Returns 0 if `shards` is 0.
     ///
-    /// `xxh3_64` over the eight little-endian bytes of the id, modulo the number of shards. This is frozen: data on
-    /// disk lies where this function said, so a change would lose it.
+    /// Computes `xxh3_64` of the ID's 8 little-endian bytes, modulo the shard count. This must never change: it
+    /// determined where existing data is stored, so a change would lose that data.
     #[inline]
     pub fn shard(self, shards: u32) -> u32 {
         let hash = xxh3_64(&self.0.to_le_bytes());
         if shards.is_power_of_two() {
-            // The same remainder without a division, which costs more than all the rest.
+            // Mask instead of dividing: a division costs more than the rest of this function.
             return (hash & u64::from(shards - 1)) as u32;
         }
         // The remainder is below `shards`, so it fits.
         hash.checked_rem(u64::from(shards)).unwrap_or(0) as u32
     }
 
-    /// The number at this place in the block; `None` where E.164 has no such number.
+    /// The number in this block whose last 4 digits are `line`, or `None` if that is not a valid E.164 number.
     pub fn number(self, line: u16) -> Option<PhoneNumber> {
         if line >= LINES {
             return None;
@@ -41,7 +41,7 @@ impl BlockId {
         PhoneNumber::from_u64(value).ok()
     }
 
-    /// The area that all numbers of this block lie in; `None` for an id that no number has.
+    /// The area of this block's numbers, or `None` if no valid number has this prefix.
     pub fn area(self) -> Option<Area> {
         self.number(0).map(PhoneNumber::area)
     }
@@ -65,12 +65,16 @@ mod tests {
 
     use super::*;
 
-    /// Where blocks live can never change. If this test fails, the code is wrong, not the test.
+    /// The block-to-shard mapping must never change. If this test fails, fix the code and not the test.
     #[test]
-    fn the_shard_of_a_block_is_frozen() {
-        for (block, of_16, of_64, of_1000) in GOLDEN {
+    fn shard_mapping_is_stable() {
+        for (block, shard_of_16, shard_of_64, shard_of_1000) in GOLDEN {
             let id = BlockId(block);
-            assert_eq!((id.shard(16), id.shard(64), id.shard(1_000)), (of_16, of_64, of_1000), "{id}");
+            assert_eq!(
+                (id.shard(16), id.shard(64), id.shard(1_000)),
+                (shard_of_16, shard_of_64, shard_of_1000),
+                "{id}"
+            );
         }
     }
 
@@ -83,7 +87,7 @@ mod tests {
     ];
 
     #[test]
-    fn without_shards_there_is_only_shard_zero() {
+    fn zero_or_one_shard_maps_to_shard_zero() {
         assert_eq!(BlockId(1_201_555).shard(0), 0);
         assert_eq!(BlockId(1_201_555).shard(1), 0);
     }
@@ -98,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_without_numbers_has_no_area() {
+    fn invalid_id_has_no_area() {
         assert_eq!(BlockId(1_201_555).area(), "201".parse().ok());
         assert_eq!(BlockId(651_234).area(), "+65".parse().ok());
         for id in [0, 1, 99, 120_155, 12_015_550, u64::MAX] {
@@ -109,7 +113,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_id_has_a_shard_below_their_number(id in any::<u64>(), shards in 1_u32..) {
+        fn shard_is_always_in_range(id in any::<u64>(), shards in 1_u32..) {
             prop_assert!(BlockId(id).shard(shards) < shards);
             let _ = BlockId(id).area();
         }

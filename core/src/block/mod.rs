@@ -1,19 +1,20 @@
-//! Blocks: the 10,000 numbers that share all but their last four digits, as exact sets.
+//! Blocks: exact sets over the 10,000 phone numbers that differ only in their last 4 digits (the *line* number).
 //!
-//! This room holds the set of one block ([`Block`]), how it is built ([`BlockBuilder`], [`BlockSetBuilder`]) and changed
-//! ([`Block::edited`]), and where it lives ([`BlockId::shard`]). The bytes of a block are canonical: two replicas that hold the same numbers hold the
-//! same bytes, so comparing checksums is comparing sets. Nothing here knows registries, versions or storage.
+//! This module defines the set ([`Block`]), how it is built ([`BlockBuilder`], [`BlockSetBuilder`]) and changed
+//! ([`Block::edit`]), and which shard stores it ([`BlockId::shard`]). The encoding is canonical: replicas with the same
+//! numbers have the same bytes, so sets can be compared by checksum. The module is independent of registries, versions
+//! and storage.
 //!
 //! Start with [`Block`] in `set.rs`, then `builder.rs`.
 
 mod builder;
-mod edited;
+mod edit;
 mod id;
 mod set;
 
-pub use builder::{BlockBuilder, BlockSetBuilder, DEFAULT_BLOCK_LIMIT, TooManyBlocks};
+pub use builder::{BlockBuilder, BlockSetBuilder, DEFAULT_BLOCK_LIMIT, TooManyBlocksError};
 pub use id::BlockId;
 pub use set::{Block, BlockDiff, BlockError};
 
-/// How many numbers a block has room for; lines are 0 to 9,999.
+/// The capacity of a block. Line numbers are 0 to 9,999.
 pub const LINES: u16 = 10_000;

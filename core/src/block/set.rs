@@ -1,4 +1,5 @@
-//! One block's set of numbers, in its canonical bytes.
+//! The set of listed numbers in one block, and its canonical encoding. A block spans 10,000 phone numbers, and a *line*
+//! is a number's last 4 digits.
 
 use std::fmt;
 use std::sync::Arc;
@@ -8,41 +9,40 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::{BlockId, LINES};
 
-/// Bytes of a dense block: one bit for each of its 10,000 lines, none left over.
+/// The size of a dense block: exactly one bit for each of its 10,000 lines.
 pub(super) const DENSE_BYTES: usize = 1_250;
-/// From this many lines on a block is dense. 625 lines take 1,250 bytes either way; the tie goes to dense, whose lookup
-/// is one bit test.
-pub(super) const DENSE_FROM: usize = 625;
-/// Lines of a sparse block that are looked at together.
-const NEAR: usize = 32;
+/// At 625 lines, both encodings take 1,250 bytes. The tie goes to dense, where a lookup is a single bit test.
+pub(super) const MIN_DENSE_LINES: usize = 625;
+/// The number of lines that [`sparse_contains`] scans linearly.
+const SEARCH_WINDOW: usize = 32;
 
-/// An immutable set of lines (0 to 9,999), held as its encoded bytes. Cloning shares them.
+/// An immutable set of lines (0 to 9,999), stored in encoded form. Clones share the bytes.
 ///
-/// Two encodings, told apart by their length alone:
+/// There are two encodings, distinguished only by length:
 /// - *sparse*, up to 624 lines: each line as a little-endian `u16`, strictly ascending; 0 to 1,248 bytes;
-/// - *dense*, 625 lines and more: 1,250 bytes, line `n` at bit `n % 8` (from the lowest) of byte `n / 8`.
+/// - *dense*, 625 lines or more: 1,250 bytes, line `n` at bit `n % 8` (LSB first) of byte `n / 8`.
 ///
-/// The number of lines decides which one it is, so equal sets have equal bytes.
+/// The line count determines the encoding, so equal sets have equal bytes.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 pub struct Block {
     bytes: Arc<[u8]>,
 }
 
-/// What changed from one state of a block to the next.
+/// Counts of the lines that differ between two versions of a block.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlockDiff {
-    /// Lines that only the newer state has.
+    /// Lines only in the newer version.
     pub added: u32,
-    /// Lines that only the older state, the parent, has.
+    /// Lines only in the older (parent) version.
     pub dropped: u32,
-    /// Lines that both have.
+    /// Lines in both versions.
     pub unchanged: u32,
 }
 
-/// Bytes or lines that make no block.
+/// An invalid block encoding or line number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum BlockError {
-    /// Neither the length of a sparse block nor that of a dense one.
+    /// The length is invalid for both the sparse and the dense encoding.
     #[error("a block cannot be {0} bytes long")]
     Length(usize),
     /// A line of 10,000 or more.
@@ -51,25 +51,25 @@ pub enum BlockError {
     /// The lines of a sparse block are not strictly ascending.
     #[error("the lines of a sparse block are out of order or repeated")]
     Order,
-    /// A dense block with fewer lines than a dense block has.
-    #[error("a dense block must have at least {DENSE_FROM} lines, but this one has {0}")]
+    /// The encoding is dense, but a block with this few lines must be sparse.
+    #[error("a dense block must have at least {MIN_DENSE_LINES} lines, but this one has {0}")]
     TooFewForDense(usize),
 }
 
 // === impl Block ===
 
 impl Block {
-    /// Takes encoded bytes, if they are canonical in every respect.
+    /// Decodes a block. Rejects any encoding that is not canonical.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, BlockError> {
         if bytes.len() == DENSE_BYTES {
             let lines = count_bits(bytes);
-            if lines < DENSE_FROM {
+            if lines < MIN_DENSE_LINES {
                 return Err(BlockError::TooFewForDense(lines));
             }
             return Ok(Self { bytes: bytes.into() });
         }
         let (lines, rest) = bytes.as_chunks::<2>();
-        if !rest.is_empty() || lines.len() >= DENSE_FROM {
+        if !rest.is_empty() || lines.len() >= MIN_DENSE_LINES {
             return Err(BlockError::Length(bytes.len()));
         }
         let mut previous = None;
@@ -96,13 +96,13 @@ impl Block {
         &self.bytes
     }
 
-    /// Whether the line is in the set. Lines of 10,000 and more never are.
+    /// Whether the line is in the set. Always `false` for 10,000 or more.
     #[inline]
     pub fn contains(&self, line: u16) -> bool {
         if self.is_dense() {
             return self.bytes.get(usize::from(line >> 3)).is_some_and(|byte| byte >> (line & 7) & 1 == 1);
         }
-        is_among(self.sparse_lines(), line)
+        sparse_contains(self.sparse_lines(), line)
     }
 
     /// How many lines are in the set.
@@ -115,7 +115,7 @@ impl Block {
         self.bytes.is_empty()
     }
 
-    /// Whether the block is held as bits rather than as a list of lines.
+    /// Whether the block is stored as a bitmap instead of a list of lines.
     #[inline]
     pub fn is_dense(&self) -> bool {
         self.bytes.len() == DENSE_BYTES
@@ -127,11 +127,11 @@ impl Block {
             if self.is_dense() { (&[], &self.bytes) } else { (self.sparse_lines(), &[]) };
         let bits = (0_u16..)
             .zip(dense)
-            .flat_map(|(at, byte)| (0..8).filter(move |bit| byte >> bit & 1 == 1).map(move |bit| at * 8 + bit));
+            .flat_map(|(index, byte)| (0..8).filter(move |bit| byte >> bit & 1 == 1).map(move |bit| index * 8 + bit));
         sparse.iter().copied().map(u16::from_le_bytes).chain(bits)
     }
 
-    /// Counts what this state of the block changed against the older one.
+    /// Counts the lines added, dropped and unchanged relative to `parent`.
     pub fn diff(&self, parent: &Self) -> BlockDiff {
         let unchanged = if self == parent { self.len() } else { self.count_common(parent) };
         // A block has at most 10,000 lines, so the counts fit.
@@ -142,16 +142,16 @@ impl Block {
         }
     }
 
-    /// A checksum over the block's id and bytes (`xxh3_64` of the little-endian id followed by the bytes; frozen).
+    /// The `xxh3_64` of the little-endian block ID followed by the block's bytes. This must never change.
     ///
-    /// The checksum of a registry version is the wrapping sum over its non-empty blocks, so the order of blocks does
-    /// not matter, and the id keeps two blocks from trading places unnoticed.
+    /// The checksum of a registry version is the wrapping sum over its non-empty blocks, so block order does not
+    /// matter. Including the ID detects two blocks that have swapped contents.
     pub fn checksum(&self, id: BlockId) -> u64 {
         let mut buffer = [0; 8 + DENSE_BYTES];
         buffer[..8].copy_from_slice(&id.0.to_le_bytes());
-        let used = 8 + self.bytes.len();
-        buffer[8..used].copy_from_slice(&self.bytes);
-        xxh3_64(&buffer[..used])
+        let len = 8 + self.bytes.len();
+        buffer[8..len].copy_from_slice(&self.bytes);
+        xxh3_64(&buffer[..len])
     }
 
     pub(super) fn sparse_lines(&self) -> &[[u8; 2]] {
@@ -173,7 +173,7 @@ impl Block {
                 let mut theirs = other.iter().peekable();
                 self.iter()
                     .filter(|&line| {
-                        while theirs.next_if(|&their| their < line).is_some() {}
+                        while theirs.next_if(|&other_line| other_line < line).is_some() {}
                         theirs.peek() == Some(&line)
                     })
                     .count()
@@ -182,27 +182,27 @@ impl Block {
     }
 }
 
-/// Whether a line is among these, which ascend.
+/// Whether the sorted `lines` contain `line`.
 ///
-/// Lines are spread over a block more or less evenly. So it is looked for where it would be if they were so exactly, among as many
-/// as fit two cache lines, all at once; only if it is not between the first and the last of these, by halves among the others.
-/// Halves alone touch four or five cache lines one after the other.
+/// Lines are roughly uniform within a block, so this interpolates the expected index and scans a window around it (at
+/// most 2 cache lines) without branching. It falls back to binary search only if `line` is outside the window's range.
+/// A plain binary search would load 4 or 5 cache lines in sequence.
 #[inline]
-fn is_among(lines: &[[u8; 2]], line: u16) -> bool {
+fn sparse_contains(lines: &[[u8; 2]], line: u16) -> bool {
     let value = |bytes: &[u8; 2]| u16::from_le_bytes(*bytes);
-    let by_halves = |lines: &[[u8; 2]]| lines.binary_search_by_key(&line, value).is_ok();
+    let binary_search = |lines: &[[u8; 2]]| lines.binary_search_by_key(&line, value).is_ok();
     let expected = lines.len() * usize::from(line) / usize::from(LINES);
-    let from = expected.saturating_sub(NEAR / 2).min(lines.len().saturating_sub(NEAR));
-    let (before, rest) = lines.split_at(from);
-    let Some((near, after)) = rest.split_first_chunk::<NEAR>() else {
-        return by_halves(lines);
+    let start = expected.saturating_sub(SEARCH_WINDOW / 2).min(lines.len().saturating_sub(SEARCH_WINDOW));
+    let (before, rest) = lines.split_at(start);
+    let Some((window, after)) = rest.split_first_chunk::<SEARCH_WINDOW>() else {
+        return binary_search(lines);
     };
-    if line < value(&near[0]) {
-        by_halves(before)
-    } else if line > value(&near[NEAR - 1]) {
-        by_halves(after)
+    if line < value(&window[0]) {
+        binary_search(before)
+    } else if line > value(&window[SEARCH_WINDOW - 1]) {
+        binary_search(after)
     } else {
-        near.iter().fold(false, |found, bytes| found | (value(bytes) == line))
+        window.iter().fold(false, |found, bytes| found | (value(bytes) == line))
     }
 }
 

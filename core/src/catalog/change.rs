@@ -1,349 +1,363 @@
-//! What can be proposed to the meta group, and what it answers; why it refuses is in `refusal.rs`.
+//! Catalog changes that can be proposed to the meta Raft group, and their results. Rejection reasons are in
+//! `rejection.rs`.
 
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Clue, Duty, Founding, Move, Purpose, Refusal, RestorePart, Restored, ShardMap, Survivor};
+use super::{
+    BootstrapConfig, CatalogRejection, Move, NodeMode, PlanInfo, PredecessorClue, RestorePart, RestoreRecord, ShardMap,
+    Survivor,
+};
 use crate::access::{KeyId, KeyRecord};
-use crate::audit::{Actor, Policy};
-use crate::gate::Stage;
+use crate::audit::{Actor, TenantAuditPolicy};
+use crate::gate::RolloutStage;
 use crate::ids::{NodeId, RegistryId, RequestId, TenantId, VersionId};
 use crate::registry::{Claim, Content, ExpiryNotice, RegistryKind, Settings, SyncRecord};
 use crate::release::Release;
 use crate::rule::Rule;
-use crate::tenant::{SettingsPatch, Terms};
+use crate::tenant::{ListTerms, SettingsPatch};
 use crate::webhook::Webhook;
 
-/// Where a node listens, each as `host:port`.
+/// A node's listen addresses, each as `host:port`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeAddresses {
-    /// For routers.
+    /// The address that routers connect to.
     pub service: String,
-    /// For the other replicas of its shards.
+    /// The address for Raft traffic from other replicas.
     pub raft: String,
 }
 
-/// One proposal. Each is safe to repeat: the second time it changes nothing and gives the same answer, or is refused.
+/// A proposed catalog change. Every change is safe to retry: a duplicate changes nothing, and either returns the same
+/// result or is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {
-    /// Settles what a cluster is; the first one counts.
-    Found(Founding),
-    /// A node joins: it gets an id, or the one that this data folder has.
+    /// Bootstraps the cluster. Only the first bootstrap takes effect.
+    #[serde(rename = "Found")]
+    Bootstrap(BootstrapConfig),
+    /// Registers a node. Returns a new ID, or the existing ID of its data directory.
     RegisterNode {
-        /// Made by the node with its data folder.
+        /// The random ID that the node generated for its data directory.
         incarnation: u128,
-        /// Where it listens.
+        /// The node's listen addresses.
         addresses: NodeAddresses,
         /// Failure zone.
         zone: String,
-        /// What it runs.
+        /// The software release that the node runs.
         #[serde(default)]
-        runs: Release,
+        #[serde(rename = "runs")]
+        release: Release,
     },
-    /// Places the shards, once.
+    /// Sets the initial assignment of shards to nodes. Allowed only once.
     PlaceShards(ShardMap),
-    /// Says what is wanted of a node.
-    SetDuty {
-        /// Which.
+    /// Marks a node as serving, draining or lost.
+    #[serde(rename = "SetDuty")]
+    SetNodeMode {
+        /// The node to update.
         node: NodeId,
-        /// What.
-        duty: Duty,
+        /// The new mode.
+        #[serde(rename = "duty")]
+        mode: NodeMode,
     },
-    /// Removes a node that holds nothing any more. Its id is never given again.
+    /// Removes a node that has no replicas. Its ID is never reused.
     RetireNode {
-        /// Which.
+        /// The node to remove.
         node: NodeId,
     },
-    /// Has replicas moved. One plan at a time.
+    /// Starts a rebalancing plan. Only one plan can run at a time.
     AdoptPlan {
-        /// Names it.
+        /// The plan's ID.
         id: RequestId,
-        /// What for.
-        purpose: Purpose,
-        /// From where to where, in this order.
+        /// The plan's reason, bandwidth limit and creation time.
+        purpose: PlanInfo,
+        /// The replica moves, in execution order.
         moves: Vec<Move>,
     },
-    /// Says that a move is done: the group's new voters are committed.
+    /// Records that a move has finished: the shard's new Raft membership is committed.
     FinishMove {
-        /// Of which plan.
+        /// The plan that contains the move.
         plan: RequestId,
-        /// Which.
+        /// The finished move.
         step: Move,
-        /// Now, milliseconds since 1970.
+        /// The proposer's time, in Unix milliseconds.
         now_ms: u64,
     },
-    /// Says that a move of a cancelled plan was taken back, or never begun.
+    /// Records that a move of a canceled plan was rolled back or never started.
     DropMove {
-        /// Of which plan.
+        /// The plan that contains the move.
         plan: RequestId,
-        /// Which.
+        /// The dropped move.
         step: Move,
-        /// Now, milliseconds since 1970.
+        /// The proposer's time, in Unix milliseconds.
         now_ms: u64,
     },
-    /// Begins no more moves of a plan.
+    /// Stops a plan from starting further moves.
     CancelPlan {
-        /// Which.
+        /// The plan's ID.
         id: RequestId,
     },
-    /// Says that a node has found damage in its data, or has lost it: it asks to be replaced by itself under another id.
+    /// Reports that a node's data is corrupt or lost. The node requests to rejoin under a new ID.
     ReportDamage {
-        /// Of the damaged data folder.
+        /// The ID of the corrupt data directory.
         incarnation: u128,
     },
-    /// Lets a damaged node give its data up: from here on nobody counts on it.
+    /// Permits a corrupt node to discard its data. The cluster no longer relies on that node.
     GrantRepair {
-        /// Which.
+        /// The corrupt node.
         node: NodeId,
     },
-    /// Says that a node that gave its data up has come back without it.
-    Succeed {
-        /// Of the data folder that was given up.
+    /// Records that a node has discarded its corrupt data and rejoined as a new node.
+    #[serde(rename = "Succeed")]
+    RecordSuccessor {
+        /// The ID of the discarded data directory.
         damaged: u128,
-        /// Of the one in its place; it has joined.
+        /// The ID of the new data directory, whose node must already be registered.
         incarnation: u128,
     },
     /// Adds a registry.
     CreateRegistry(NewRegistry),
-    /// Changes what can be changed of a registry.
+    /// Replaces a registry's settings.
     UpdateRegistry {
-        /// Which.
+        /// The registry to update.
         registry: RegistryId,
-        /// The edition of the settings that these were made from.
+        /// The resource version that the update is based on, to detect lost updates.
         edition: u64,
-        /// All of them.
+        /// The complete new settings.
         settings: Settings,
     },
-    /// Gives a registry up. Whoever proposes it has made sure that it holds no live suppression.
+    /// Retires a registry. The proposer must have verified that it has no active opt-outs.
     RetireRegistry {
-        /// Which.
+        /// The registry to retire.
         registry: RegistryId,
     },
-    /// Begins a version, made from the active one.
+    /// Starts a new list version, with the active version as its parent.
     BeginVersion {
-        /// Of which registry.
+        /// The version's registry.
         registry: RegistryId,
-        /// Whoever loads it.
+        /// Identifies the import, so that a retry gets the same version.
         load: u128,
-        /// Now, milliseconds since 1970.
+        /// The proposer's time, in Unix milliseconds.
         now_ms: u64,
     },
-    /// Says that a version is complete on all shards. It answers no check yet.
+    /// Records that a version is complete on all shards. Checks do not use it yet.
     SealVersion {
-        /// Of which registry.
+        /// The version's registry.
         registry: RegistryId,
-        /// Which version.
+        /// The version to seal.
         version: VersionId,
-        /// What it holds.
+        /// The version's coverage, counts and checksum.
         content: Content,
     },
-    /// Makes a sealed version the one that answers checks: a new one, or one of before.
+    /// Makes checks use a sealed version: a new one, or an earlier one for a rollback.
     Activate {
-        /// Of which registry.
+        /// The version's registry.
         registry: RegistryId,
-        /// Which version.
+        /// The version to activate.
         version: VersionId,
-        /// The version that it replaces.
+        /// The version expected to be active now (compare-and-set).
         from: Option<VersionId>,
-        /// Now, milliseconds since 1970.
+        /// The proposer's time, in Unix milliseconds.
         now_ms: u64,
     },
-    /// Has a sealed version made resident, so that it can be made active; or nothing any more.
-    Summon {
-        /// Of which registry.
+    /// Makes nodes load a sealed version into memory, so that it can be activated.
+    #[serde(rename = "Summon")]
+    Preload {
+        /// The version's registry.
         registry: RegistryId,
-        /// Which version.
+        /// The version to load, or `None` to cancel the request.
         version: Option<VersionId>,
     },
-    /// Gives a version up.
+    /// Marks a version for deletion.
     Discard {
-        /// Of which registry.
+        /// The version's registry.
         registry: RegistryId,
-        /// Which version.
+        /// The version to discard.
         version: VersionId,
     },
-    /// Removes versions that were given up, once the shards have deleted their blocks.
+    /// Removes discarded versions from the catalog, after the shards have pruned their blocks.
     Forget {
-        /// Of which registry.
+        /// The registry of the versions.
         registry: RegistryId,
-        /// The versions that were looked for.
+        /// The versions that the prune looked for.
         versions: BTreeSet<VersionId>,
-        /// Those of them of which a shard still holds blocks, because a kept version needs them.
+        /// The subset of `versions` with blocks that a shard still stores, because a retained version needs them.
         holding: BTreeSet<VersionId>,
     },
     /// Adds a tenant.
     CreateTenant {
         /// Unique name.
         name: String,
-        /// What it holds and requires.
-        terms: Terms,
+        /// The tenant's list subscriptions and required coverage.
+        terms: ListTerms,
     },
-    /// Changes what a tenant holds and requires.
+    /// Changes a tenant's list subscriptions and required coverage.
     UpdateTenant {
-        /// Which.
+        /// The tenant to update.
         tenant: TenantId,
-        /// The edition that this was made from.
+        /// The resource version that the update is based on, to detect lost updates.
         edition: u64,
-        /// What it holds and requires.
-        terms: Terms,
+        /// The new subscriptions and required coverage.
+        terms: ListTerms,
     },
     /// Adds a rule.
     AddRule(Rule),
     /// Removes a rule.
     RemoveRule {
-        /// Which.
+        /// The rule's ID.
         rule: RequestId,
     },
-    /// Takes, or renews, the right to sync a registry.
+    /// Acquires or renews the exclusive right to sync a registry.
     ClaimSync {
-        /// Which registry.
+        /// The registry to sync.
         registry: RegistryId,
-        /// Who, and until when.
+        /// The claiming router and the claim's expiration time.
         claim: Claim,
     },
-    /// Records what came of a sync or a load.
+    /// Records the outcome of a sync or an import.
     EndSync {
-        /// Of which registry.
+        /// The registry that was synced.
         registry: RegistryId,
-        /// What came of it.
+        /// The outcome.
         record: SyncRecord,
-        /// When the next one is due, milliseconds since 1970; none leaves it as it is.
+        /// The time of the next sync, in Unix milliseconds. `None` leaves it unchanged.
         next_ms: Option<u64>,
     },
-    /// Says when a registry is due to be synced.
+    /// Schedules a registry's next sync.
     ScheduleSync {
-        /// Which registry.
+        /// The registry to sync.
         registry: RegistryId,
-        /// When, milliseconds since 1970.
+        /// The time of the sync, in Unix milliseconds.
         next_ms: u64,
     },
-    /// Begins to restore a backup into a cluster in which nothing was made yet. Until it is finished nothing else is.
+    /// Starts restoring a backup into an empty cluster. Nothing else can be created until the restore finishes.
     BeginRestore {
-        /// Names the backup.
+        /// The backup's ID.
         backup: RequestId,
     },
-    /// Says what the catalog will hold; it does not count yet.
+    /// Stages part of the backup's catalog. It has no effect until `FinishRestore`.
     RestorePart {
-        /// Names the backup.
+        /// The backup's ID.
         backup: RequestId,
-        /// A part of it.
+        /// One tenant, registry or rule.
         part: RestorePart,
     },
-    /// Makes all parts count, as one. Whoever proposes it has made sure that the shards hold all that belongs to them.
-    FinishRestore(Restored),
-    /// Changes nothing. Its decision names the revision with everything that was decided before it.
+    /// Activates all staged parts atomically. The proposer must have verified that the shards have all of the backup's
+    /// data.
+    FinishRestore(RestoreRecord),
+    /// A no-op whose result is a revision that includes every change committed before it.
     Read,
-    /// Has shards that lost their majority for good go on from one replica each. What only the others had is lost, and they
-    /// never come back.
+    /// Restarts shards that permanently lost their quorum, each from one replica. Writes that only the other replicas
+    /// had are lost, and those replicas can never rejoin.
     Recover {
-        /// Names it.
+        /// The recovery's ID.
         id: RequestId,
-        /// Why, in words for people.
-        why: String,
-        /// The nodes that are gone.
+        /// A human-readable explanation.
+        #[serde(rename = "why")]
+        reason: String,
+        /// The permanently lost nodes.
         lost: BTreeSet<NodeId>,
-        /// The shards, and what is left of them.
+        /// The shards to recover, each with its surviving replica.
         shards: Vec<Survivor>,
-        /// Now, milliseconds since 1970.
+        /// The proposer's time, in Unix milliseconds.
         now_ms: u64,
     },
-    /// A node that has an id says where it listens now. It never makes a node.
+    /// Updates the addresses, zone and release of a registered node. Never creates a node.
     Announce {
-        /// Which.
+        /// The node's ID.
         node: NodeId,
-        /// Of its data folder.
+        /// The ID of the node's data directory.
         incarnation: u128,
-        /// Where it listens.
+        /// The node's listen addresses.
         addresses: NodeAddresses,
         /// Failure zone.
         zone: String,
-        /// What it runs.
+        /// The software release that the node runs.
         #[serde(default)]
-        runs: Release,
+        #[serde(rename = "runs")]
+        release: Release,
     },
-    /// Raises the cluster's feature level by one. Whoever proposes it has made sure that all voters and routers know it; that the
-    /// nodes do is made sure of here.
+    /// Raises the cluster's feature level by 1. The proposer must have verified that all meta voters and routers
+    /// support it. The catalog verifies the nodes.
     RaiseLevel {
-        /// The level from here on.
+        /// The new level.
         to: u32,
     },
-    /// Keeps the level from rising beyond this one; or nothing does any more.
+    /// Sets or removes a cap on the feature level.
     HoldLevel {
-        /// The level at which it stays.
+        /// The highest level allowed, or `None` to remove the cap.
         at: Option<u32>,
     },
-    /// Opt-outs that came after the backup which the cluster was restored from are there too.
+    /// Confirms that a restored cluster also has the opt-outs received after its backup.
     ConfirmRestore,
     /// Adds an API key.
     CreateKey(KeyRecord),
-    /// Adds an API key in the place of another one, which ends a little later.
+    /// Adds a replacement for an API key, and makes the old key expire after an overlap.
     RotateKey {
-        /// The one that ends.
+        /// The old key.
         key: KeyId,
-        /// When, milliseconds since 1970.
+        /// The old key's expiration time, in Unix milliseconds.
         ends_ms: u64,
-        /// The new one: for the same tenant, of the same role.
+        /// The new key. It must have the same tenant and role.
         successor: KeyRecord,
     },
-    /// Ends an API key at once.
+    /// Revokes an API key immediately.
     RevokeKey {
-        /// Which.
+        /// The key to revoke.
         key: KeyId,
-        /// Now, milliseconds since 1970.
+        /// The proposer's time, in Unix milliseconds.
         now_ms: u64,
     },
-    /// Another change, and who makes it. Whoever looks at what a change does looks at [`Change::bare`].
+    /// Wraps a change with its author. Unwrap it with [`Change::into_parts`] before matching on a change.
     Audited {
-        /// Who.
+        /// The author.
         by: Actor,
-        /// What.
+        /// The wrapped change.
         change: Box<Change>,
     },
-    /// From here on checks and changes are recorded.
+    /// Starts recording checks and changes in an audit log.
     OpenAudit {
-        /// The public key of the log that they go to.
+        /// The log's public key.
         key: String,
     },
-    /// From here on they are not, until a log is opened again.
+    /// Stops recording until an audit log is opened again.
     CloseAudit,
-    /// The records of changes up to a revision are in the archive.
+    /// Removes queued audit records that have been archived.
     Archived {
-        /// The revision.
+        /// The last archived catalog revision.
         through: u64,
     },
-    /// Changes how a tenant's records are made and kept.
+    /// Changes a tenant's audit recording and retention settings.
     SetAuditPolicy {
-        /// Which.
+        /// The tenant to update.
         tenant: TenantId,
-        /// The edition that this was made from.
+        /// The resource version that the update is based on, to detect lost updates.
         edition: u64,
-        /// All of it.
-        policy: Policy,
+        /// The complete new policy.
+        policy: TenantAuditPolicy,
     },
-    /// Says how far the gate heeds a registry for a tenant.
+    /// Sets the percentage of numbers for which the gate enforces a registry for a tenant.
     SetRollout {
-        /// For which.
+        /// The tenant to update.
         tenant: TenantId,
-        /// Which registry.
+        /// The registry being rolled out.
         registry: RegistryId,
-        /// None enforces it.
-        stage: Option<Stage>,
+        /// The new stage. `None` ends the rollout and fully enforces the registry.
+        stage: Option<RolloutStage>,
     },
-    /// Adds a webhook, or puts its next edition in its place.
+    /// Adds a webhook, or replaces it with its next resource version.
     SetWebhook {
-        /// Whose.
+        /// The webhook's owner.
         tenant: TenantId,
-        /// Its name.
+        /// The webhook's name.
         name: String,
-        /// All of it.
+        /// The complete configuration.
         webhook: Box<Webhook>,
     },
-    /// Removes a webhook, if it is there.
+    /// Removes a webhook, if it exists.
     RemoveWebhook {
-        /// Whose.
+        /// The webhook's owner.
         tenant: TenantId,
-        /// Its name.
+        /// The webhook's name.
         name: String,
     },
     /// Changes settings of a tenant. From feature level 5 it replaces `UpdateTenant`, `SetAuditPolicy` and `SetRollout`, which remain
@@ -351,19 +365,19 @@ pub enum Change {
     PatchTenant(Box<SettingsPatch>),
     /// Reports the cluster's time. Needs feature level 5.
     ObserveClock {
-        /// Milliseconds since 1970.
+        /// The reported time, in Unix milliseconds.
         now_ms: u64,
         /// Whether an operator confirms this time, even if it is a jump.
         confirm: bool,
     },
-    /// Reports a cluster whose data belongs here. Needs feature level 5.
+    /// Reports a predecessor cluster whose data should be restored here. Needs feature level 5.
     AwaitRestore {
-        /// Its ID.
+        /// The predecessor's cluster ID.
         cluster: u128,
-        /// How it was found.
-        clue: Clue,
+        /// How the router detected the predecessor.
+        clue: PredecessorClue,
     },
-    /// Gives up the data of all awaited clusters.
+    /// Stops waiting for a restore, abandoning the data of all predecessor clusters.
     StartFresh,
     /// Adds the API keys of a restored cluster, except those that exist. Needs feature level 5.
     RestoreKeys {
@@ -374,9 +388,9 @@ pub enum Change {
     },
     /// Announces that a registry's list expires soon or has expired, once a day at most. Needs feature level 5.
     NoteExpiry {
-        /// Which registry.
+        /// The list's registry.
         registry: RegistryId,
-        /// The notice. Its revision is set here.
+        /// The notice. Its revision is filled in when the change is applied.
         notice: ExpiryNotice,
     },
 }
@@ -386,35 +400,35 @@ pub enum Change {
 pub struct NewRegistry {
     /// Unique name.
     pub name: String,
-    /// Whose numbers it holds.
+    /// The type of list, such as federal, state or internal.
     pub kind: RegistryKind,
-    /// The tenant that it belongs to; none means that it is shared.
+    /// The owning tenant, or `None` for a shared registry.
     pub owner: Option<TenantId>,
-    /// What can be changed later.
+    /// The initial settings, which can be changed later.
     pub settings: Settings,
-    /// Now, milliseconds since 1970.
+    /// The creation time, in Unix milliseconds.
     pub now_ms: u64,
 }
 
 // === impl Change ===
 
 impl Change {
-    /// What it does, and who makes it if it says so.
-    pub fn bare(self) -> (Option<Actor>, Change) {
+    /// Removes any `Audited` wrapper, returning the author (if any) and the inner change.
+    pub fn into_parts(self) -> (Option<Actor>, Change) {
         match self {
-            Change::Audited { by, change } => (Some(by), change.bare().1),
+            Change::Audited { by, change } => (Some(by), change.into_parts().1),
             change => (None, change),
         }
     }
 
-    /// Whether it leaves a record in the audit log. Steps on the way to a change that does, and housekeeping, do not.
+    /// Whether the change is recorded in the audit log. Intermediate steps and housekeeping are not.
     pub fn is_recorded(&self) -> bool {
         !matches!(
             self,
             Change::Read
                 | Change::BeginVersion { .. }
                 | Change::SealVersion { .. }
-                | Change::Summon { .. }
+                | Change::Preload { .. }
                 | Change::Discard { .. }
                 | Change::Forget { .. }
                 | Change::ClaimSync { .. }
@@ -431,50 +445,50 @@ impl Change {
 // === impl NewRegistry ===
 
 impl NewRegistry {
-    /// A shared registry with the usual settings.
+    /// A shared registry with default settings.
     pub fn named(name: &str, kind: RegistryKind) -> NewRegistry {
         NewRegistry { name: name.into(), kind, owner: None, settings: Settings::default(), now_ms: 0 }
     }
 }
 
-/// What became of a proposal.
+/// The result of applying a [`Change`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Decision {
-    /// Done (or had been done before); the catalog's revision since then.
+    /// The change was applied, now or by an earlier attempt.
     Done {
-        /// The catalog's revision.
+        /// A catalog revision that includes the change.
         revision: u64,
     },
-    /// A node's id.
+    /// The change was applied to this node.
     Node {
-        /// The id.
+        /// The node's ID.
         id: NodeId,
         /// The catalog's revision.
         revision: u64,
     },
-    /// A registry's number.
+    /// The registry was created.
     Registry {
-        /// The number.
+        /// The registry's ID.
         id: RegistryId,
         /// The catalog's revision.
         revision: u64,
     },
-    /// A tenant's number.
+    /// The tenant was created.
     Tenant {
-        /// The number.
+        /// The tenant's ID.
         id: TenantId,
         /// The catalog's revision.
         revision: u64,
     },
-    /// A version to load into.
+    /// A version was started and can receive data.
     Version {
-        /// The version.
+        /// The new version's ID.
         id: VersionId,
-        /// The version that it is made from.
+        /// The version that the new one is based on.
         parent: Option<VersionId>,
         /// The catalog's revision.
         revision: u64,
     },
-    /// Not done; nothing changed.
-    Refused(Refusal),
+    /// The change was rejected, and the catalog is unchanged.
+    Refused(CatalogRejection),
 }

@@ -5,19 +5,19 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Catalog, Decision, Refusal};
+use super::{Catalog, CatalogRejection, Decision};
 use crate::release::TENANT_ISOLATION;
 
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
 /// The longest step that is not a jump.
 const MAX_STEP_MS: u64 = DAY_MS;
-/// The same before the first report, counted from the last list load.
+/// The longest step before the first report, measured from the last list import.
 const MAX_FIRST_STEP_MS: u64 = 366 * DAY_MS;
 /// How long opt-outs, audit records and their keys are kept after a jump is confirmed, in case that was a mistake.
 pub const GRACE_MS: u64 = 7 * DAY_MS;
 
-/// What the cluster knows about its clock. Times are in milliseconds since 1970.
+/// The state of clock jump detection. Times are in Unix milliseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ClockRecord {
@@ -35,24 +35,24 @@ impl ClockRecord {
 }
 
 impl Catalog {
-    /// The last trusted time, if this time is too far ahead of it.
+    /// The last trusted time, if `now_ms` is far enough ahead of it to be a jump.
     pub fn clock_jump_from(&self, now_ms: u64) -> Option<u64> {
-        let loaded_ms = || {
+        let last_import_ms = || {
             let versions = self.registries.values().flat_map(|registry| registry.versions.values());
             versions.map(|version| version.begun_ms).max().filter(|ms| *ms > 0)
         };
         let (last_ms, max_step_ms) = match self.clock.seen_ms {
-            0 => (loaded_ms()?, MAX_FIRST_STEP_MS),
+            0 => (last_import_ms()?, MAX_FIRST_STEP_MS),
             seen_ms => (seen_ms, MAX_STEP_MS),
         };
         (self.level >= TENANT_ISOLATION && now_ms.saturating_sub(last_ms) > max_step_ms).then_some(last_ms)
     }
 
-    /// The time up to which opt-outs may expire. Nothing expires during a restore or a grace period, or just before the level
-    /// that detects jumps.
+    /// The time up to which opt-outs may expire. Nothing expires during a restore or a grace period, or while the
+    /// cluster is upgrading to the feature level that detects jumps.
     pub fn trusted_ms(&self, now_ms: u64) -> u64 {
-        let is_rising = self.level < TENANT_ISOLATION && self.next_level().is_some();
-        if is_rising || self.restoring.is_some() {
+        let is_upgrading = self.level < TENANT_ISOLATION && self.next_level().is_some();
+        if is_upgrading || self.restoring.is_some() {
             return 0;
         }
         Some(self.clock_jump_from(now_ms).unwrap_or(now_ms)).filter(|ms| *ms >= self.clock.grace_until_ms).unwrap_or(0)
@@ -63,8 +63,8 @@ impl Catalog {
         self.trusted_ms(now_ms) == now_ms
     }
 
-    /// Whether a report of this time would change anything.
-    pub fn wants_clock(&self, now_ms: u64) -> bool {
+    /// Whether reporting `now_ms` would change the catalog.
+    pub fn needs_clock_report(&self, now_ms: u64) -> bool {
         let is_due = self.clock_jump_from(now_ms).is_none() && self.clock.seen_ms.abs_diff(now_ms) > HOUR_MS;
         self.level >= TENANT_ISOLATION && self.restoring.is_none() && (is_due || self.lacks_history(now_ms))
     }
@@ -73,7 +73,7 @@ impl Catalog {
         self.audit.log.is_some() && self.history.needs_restart(now_ms)
     }
 
-    pub(super) fn observe_clock(&mut self, now_ms: u64, confirm: bool) -> Result<Decision, Refusal> {
+    pub(super) fn observe_clock(&mut self, now_ms: u64, confirm: bool) -> Result<Decision, CatalogRejection> {
         self.check_level(TENANT_ISOLATION)?;
         let (before, lacks_history) = (self.clock, self.lacks_history(now_ms));
         if self.clock_jump_from(now_ms).is_some() {
@@ -81,7 +81,7 @@ impl Catalog {
                 self.clock = ClockRecord { seen_ms: now_ms, grace_until_ms: now_ms.saturating_add(GRACE_MS) };
             }
         } else if self.clock.seen_ms.abs_diff(now_ms) > HOUR_MS {
-            // An earlier time deletes nothing, and the next jump is measured from it.
+            // A step backward is accepted too: it deletes nothing, and the next jump is measured from it.
             let grace_until_ms = self.clock.grace_until_ms.min(now_ms.saturating_add(GRACE_MS));
             self.clock = ClockRecord { seen_ms: now_ms, grace_until_ms };
         }
@@ -97,13 +97,13 @@ impl Catalog {
 mod tests {
     use super::*;
     use crate::catalog::Change;
-    use crate::catalog::apply::founded;
+    use crate::catalog::apply::bootstrapped;
 
     const NOW: u64 = 20_000 * DAY_MS;
     const LATER: u64 = NOW + 2_200 * DAY_MS;
 
-    fn observed(reports: &[(u64, bool)]) -> Catalog {
-        let mut catalog = Catalog { level: TENANT_ISOLATION, ..founded() };
+    fn catalog_after(reports: &[(u64, bool)]) -> Catalog {
+        let mut catalog = Catalog { level: TENANT_ISOLATION, ..bootstrapped() };
         for &(now_ms, confirm) in reports {
             catalog.apply(Change::ObserveClock { now_ms, confirm });
         }
@@ -111,24 +111,24 @@ mod tests {
     }
 
     #[test]
-    fn a_jump_is_not_trusted_however_often_it_is_reported_and_ends_when_the_clock_is_corrected() {
-        let catalog = observed(&[(NOW, false), (LATER, false), (LATER + 2 * HOUR_MS, false)]);
+    fn jump_is_untrusted_until_clock_is_corrected() {
+        let catalog = catalog_after(&[(NOW, false), (LATER, false), (LATER + 2 * HOUR_MS, false)]);
         assert_eq!((catalog.trusted_ms(LATER), catalog.may_delete_records(LATER)), (NOW, false));
-        assert!(!catalog.wants_clock(LATER) && catalog.may_delete_records(NOW + HOUR_MS));
+        assert!(!catalog.needs_clock_report(LATER) && catalog.may_delete_records(NOW + HOUR_MS));
     }
 
     #[test]
     fn after_a_confirmation_opt_outs_and_records_get_a_grace_period() {
         let days = (1..=7).map(|day| (LATER + day * DAY_MS, false));
         let reports: Vec<_> = [(NOW, false), (LATER, true)].into_iter().chain(days).collect();
-        let confirmed = observed(&reports[..2]);
+        let confirmed = catalog_after(&reports[..2]);
         assert_eq!((confirmed.trusted_ms(LATER), confirmed.may_delete_records(LATER)), (0, false));
-        assert!(observed(&reports).may_delete_records(LATER + GRACE_MS));
+        assert!(catalog_after(&reports).may_delete_records(LATER + GRACE_MS));
     }
 
     #[test]
     fn a_wrong_confirmation_does_not_disable_the_protection() {
-        let catalog = observed(&[(NOW, false), (LATER, true), (NOW + DAY_MS, false)]);
+        let catalog = catalog_after(&[(NOW, false), (LATER, true), (NOW + DAY_MS, false)]);
         assert_eq!(catalog.clock_jump_from(LATER), Some(NOW + DAY_MS));
     }
 }

@@ -1,6 +1,8 @@
-//! How to undo recent changes of the view, so that a reported call is judged by the lists and settings of its time.
+//! An undo log for the view (the registries, tenants and rules that determine verdicts), so that a call reported later
+//! is evaluated against the lists and settings in effect when it was made.
 //!
-//! The history has a size limit, not an age limit. When it is full, the owner that uses the most loses its oldest step.
+//! The history is limited by size, not by age. When it is full, the oldest step of the owner that uses the most space
+//! is evicted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,26 +12,26 @@ use serde::{Deserialize, Serialize};
 use super::Catalog;
 use crate::codec;
 use crate::ids::{RegistryId, RequestId, TenantId, VersionId};
-use crate::registry::{Extent, Registry, Settings};
+use crate::registry::{CoverageUnion, Registry, Settings};
 use crate::rule::Rule;
 use crate::shared_map::{Difference, SharedMap};
-use crate::tenant::{DEFAULT_TENANT_ID, Tenant, TenantOptions, Tenants, Terms};
+use crate::tenant::{DEFAULT_TENANT_ID, ListTerms, Tenant, TenantOptions, Tenants};
 use crate::view::View;
 
-/// The most encoded bytes of all steps. Part of the state machine: every voter must use the same value.
+/// The maximum encoded size of all steps. Part of the state machine: every voter must use the same value.
 const MAX_BYTES: u64 = 1 << 20;
-/// How far the clocks of two routers may differ. A change that is further ahead was dated by a wrong clock.
+/// The maximum clock skew between routers. A timestamp further in the future came from a wrong clock.
 pub const MAX_SKEW_MS: u64 = 300_000;
 
 /// The recent changes of the view.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct History {
-    /// Views are known from this time on, in milliseconds since 1970; none are known without it.
+    /// The earliest time whose view can be rebuilt, in Unix milliseconds. `None` if the history has not started.
     pub since_ms: Option<u64>,
-    /// A later start for each tenant that has lost a step of its own.
+    /// A later start time for each tenant that has had a step evicted.
     pub tenants_since_ms: BTreeMap<TenantId, u64>,
-    /// By the revision that the change created.
+    /// Keyed by the revision that the change created.
     pub steps: SharedMap<u64, Arc<Step>>,
 }
 
@@ -38,33 +40,33 @@ pub struct History {
 pub struct Step {
     /// The revision that it created.
     pub revision: u64,
-    /// Its time, in milliseconds since 1970. No step has an earlier time than the one before it.
+    /// The time of the change, in Unix milliseconds. Never earlier than that of the previous step.
     pub at_ms: u64,
     /// The only tenant that it affects, if there is one.
     pub tenant: Option<TenantId>,
     /// Its encoded size.
     pub bytes: u64,
     /// The values that it replaced.
-    pub before: Vec<Replaced>,
+    pub before: Vec<PreviousValue>,
 }
 
 /// A value as it was before a step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "each variant is named after the field that it restores")]
-pub enum Replaced {
+pub enum PreviousValue {
     NoRegistry(RegistryId),
     Settings(RegistryId, Box<Settings>),
     Active(RegistryId, Option<VersionId>),
-    OnceCovered(RegistryId, Extent),
+    OnceCovered(RegistryId, CoverageUnion),
     NotRetired(RegistryId),
     NoTenant(TenantId),
-    Tenant(TenantId, Box<(Terms, TenantOptions)>),
+    Tenant(TenantId, Box<(ListTerms, TenantOptions)>),
     NoRule(RequestId),
     Rule(Box<Rule>),
     Unconfirmed(bool),
 }
 
-/// The parts of a catalog that a view is made from.
+/// The parts of a catalog that a view is built from.
 pub(super) struct ViewParts {
     registries: BTreeMap<RegistryId, Registry>,
     tenants: Tenants,
@@ -81,9 +83,9 @@ impl Epoch {
     pub const CURRENT: Epoch = Epoch(u64::MAX);
 }
 
-/// A view of the past.
+/// A view as it was at an earlier time.
 pub struct PastView {
-    /// A registry whose version has been deleted has no active version in it.
+    /// The rebuilt view. A registry has no active version in it if that version has since been deleted.
     pub view: View,
     /// The versions that were active and have been deleted.
     pub deleted: Vec<(RegistryId, VersionId)>,
@@ -102,22 +104,22 @@ impl History {
         self.since_ms.is_none() && self.steps.is_empty()
     }
 
-    /// Forgets everything before this time; without a time, everything.
+    /// Clears the history and starts it again at `now_ms`. `None` leaves it unstarted.
     pub(super) fn restart(&mut self, now_ms: Option<u64>) {
         *self = History { since_ms: now_ms, ..History::default() };
     }
 
-    /// Whether it has not started, or was dated by a clock that was ahead of this time.
+    /// Whether the history has not started, or has timestamps from a clock that was ahead of `now_ms`.
     pub fn needs_restart(&self, now_ms: u64) -> bool {
         self.since_ms.is_none() || self.latest_ms() > now_ms.saturating_add(MAX_SKEW_MS)
     }
 
     /// The changes that affect a tenant.
     pub fn timeline(&self, tenant: TenantId) -> Timeline {
-        let own = self.tenants_since_ms.get(&tenant).copied().unwrap_or(0);
+        let tenant_since = self.tenants_since_ms.get(&tenant).copied().unwrap_or(0);
         let steps = self.steps.values().filter(|step| step.affects(tenant));
         Timeline {
-            since_ms: self.since_ms.map(|since| since.max(own)),
+            since_ms: self.since_ms.map(|since| since.max(tenant_since)),
             steps: steps.map(|step| (step.at_ms, step.revision)).collect(),
         }
     }
@@ -159,7 +161,7 @@ impl Timeline {
 }
 
 impl ViewParts {
-    pub(super) fn of(catalog: &Catalog) -> Self {
+    pub(super) fn from_catalog(catalog: &Catalog) -> Self {
         Self {
             registries: catalog.registries.clone(),
             tenants: catalog.tenants.clone(),
@@ -168,50 +170,56 @@ impl ViewParts {
         }
     }
 
-    fn replaced_in(&self, now: &Catalog) -> Vec<Replaced> {
-        let mut all = Vec::new();
-        for (&id, is) in &now.registries {
-            let Some(was) = self.registries.get(&id) else {
-                all.push(Replaced::NoRegistry(id));
+    fn replaced_in(&self, current: &Catalog) -> Vec<PreviousValue> {
+        let mut previous = Vec::new();
+        for (&id, new) in &current.registries {
+            let Some(old) = self.registries.get(&id) else {
+                previous.push(PreviousValue::NoRegistry(id));
                 continue;
             };
-            if was == is {
+            if old == new {
                 continue;
             }
             // The source and its key have no effect on a verdict.
-            let settings = || Box::new(Settings { fetch: None, ..was.settings.clone() });
-            let covered = Some(was.once_covered()).filter(|covered| *covered != is.once_covered());
-            all.extend((was.settings != is.settings).then(|| Replaced::Settings(id, settings())));
-            all.extend((was.active != is.active).then_some(Replaced::Active(id, was.active)));
-            all.extend(covered.map(|covered| Replaced::OnceCovered(id, covered)));
-            all.extend((is.retired && !was.retired).then_some(Replaced::NotRetired(id)));
+            let settings = || Box::new(Settings { fetch: None, ..old.settings.clone() });
+            let covered = Some(old.ever_covered()).filter(|covered| *covered != new.ever_covered());
+            previous.extend((old.settings != new.settings).then(|| PreviousValue::Settings(id, settings())));
+            previous.extend((old.active != new.active).then_some(PreviousValue::Active(id, old.active)));
+            previous.extend(covered.map(|covered| PreviousValue::OnceCovered(id, covered)));
+            previous.extend((new.retired && !old.retired).then_some(PreviousValue::NotRetired(id)));
         }
-        for Difference { key, before, now } in now.tenants.by_id().differences(self.tenants.by_id()) {
-            let judging = |tenant: &Arc<Tenant>| (tenant.terms.clone(), tenant.options.clone());
-            match before.map(judging) {
-                None => all.push(Replaced::NoTenant(*key)),
-                Some(was) if Some(&was) != now.map(judging).as_ref() => all.push(Replaced::Tenant(*key, Box::new(was))),
+        for Difference { key, before, after: current } in current.tenants.by_id().differences(self.tenants.by_id()) {
+            let verdict_inputs = |tenant: &Arc<Tenant>| (tenant.terms.clone(), tenant.options.clone());
+            match before.map(verdict_inputs) {
+                None => previous.push(PreviousValue::NoTenant(*key)),
+                Some(old) if Some(&old) != current.map(verdict_inputs).as_ref() => {
+                    previous.push(PreviousValue::Tenant(*key, Box::new(old)))
+                }
                 Some(_) => {}
             }
         }
-        for Difference { key, before, .. } in now.rules.differences(&self.rules) {
-            all.push(before.map_or(Replaced::NoRule(*key), |rule| Replaced::Rule(Box::new(Rule::clone(rule)))));
+        for Difference { key, before, .. } in current.rules.differences(&self.rules) {
+            previous.push(
+                before.map_or(PreviousValue::NoRule(*key), |rule| PreviousValue::Rule(Box::new(Rule::clone(rule)))),
+            );
         }
-        all.extend((self.unconfirmed != now.is_unconfirmed()).then_some(Replaced::Unconfirmed(self.unconfirmed)));
-        all
+        previous.extend(
+            (self.unconfirmed != current.is_unconfirmed()).then_some(PreviousValue::Unconfirmed(self.unconfirmed)),
+        );
+        previous
     }
 }
 
 impl Catalog {
     /// Adds the step for the change that was just applied.
-    pub(super) fn remember(&mut self, before: &ViewParts, tenant: Option<TenantId>, now_ms: u64) {
+    pub(super) fn record_history_step(&mut self, before: &ViewParts, tenant: Option<TenantId>, now_ms: u64) {
         if self.history.needs_restart(now_ms) {
             return self.history.restart(Some(now_ms));
         }
         // The default tenant stores the global policy rules, which affect every tenant.
-        let [was, is] =
-            [&before.tenants, &self.tenants].map(|all| all.get(&DEFAULT_TENANT_ID).map(|it| &it.options.global_rules));
-        let (tenant, before) = (tenant.filter(|_| was == is), before.replaced_in(self));
+        let [old, new] = [&before.tenants, &self.tenants]
+            .map(|tenants| tenants.get(&DEFAULT_TENANT_ID).map(|tenant| &tenant.options.global_rules));
+        let (tenant, before) = (tenant.filter(|_| old == new), before.replaced_in(self));
         if !before.is_empty() {
             let at_ms = now_ms.max(self.history.latest_ms());
             let step = Step { revision: self.revision, at_ms, tenant, bytes: 0, before };
@@ -219,21 +227,21 @@ impl Catalog {
         }
     }
 
-    /// The retained versions that may have judged a tenant's checks in an epoch or later.
+    /// The retained list versions that a tenant's checks may have used in `epoch` or later.
     pub fn versions_since(&self, tenant: TenantId, epoch: Epoch) -> Vec<(RegistryId, VersionId)> {
         let replaced =
             self.history.steps.values().filter(|step| step.revision >= epoch.0).flat_map(|step| &step.before);
-        let earlier =
-            replaced.filter_map(|it| if let Replaced::Active(id, was) = it { Some((*id, (*was)?)) } else { None });
+        let earlier = replaced
+            .filter_map(|entry| if let PreviousValue::Active(id, old) = entry { Some((*id, (*old)?)) } else { None });
         let active = self.registries.values().filter_map(|registry| Some((registry.id, registry.active?)));
         let is_usable = |(id, version): &(RegistryId, VersionId)| {
-            let registry = self.registries.get(id).filter(|it| it.owner.is_none_or(|owner| owner == tenant));
-            registry.and_then(|it| it.versions.get(version)?.content()).is_some()
+            let registry = self.registries.get(id).filter(|entry| entry.owner.is_none_or(|owner| owner == tenant));
+            registry.and_then(|entry| entry.versions.get(version)?.content()).is_some()
         };
         active.chain(earlier).filter(is_usable).collect::<BTreeSet<_>>().into_iter().collect()
     }
 
-    /// The view that judged a tenant's checks in an epoch. `current` saves preparing rules that have not changed.
+    /// Rebuilds the view that a tenant's checks used in `epoch`. Unchanged compiled rules are reused from `current`.
     pub fn past_view(&self, tenant: TenantId, epoch: Epoch, current: &View) -> PastView {
         let mut past = Catalog {
             registries: self.registries.clone(),
@@ -244,40 +252,42 @@ impl Catalog {
             rules: self.rules.clone(),
             ..Catalog::default()
         };
-        let mut covered: BTreeMap<RegistryId, Extent> =
-            self.registries.iter().map(|(id, registry)| (*id, registry.once_covered())).collect();
+        let mut covered: BTreeMap<RegistryId, CoverageUnion> =
+            self.registries.iter().map(|(id, registry)| (*id, registry.ever_covered())).collect();
         let (mut unconfirmed, steps) = (self.is_unconfirmed(), self.history.steps.values());
         let later: Vec<_> = steps.filter(|step| step.revision >= epoch.0 && step.affects(tenant)).collect();
         for replaced in later.into_iter().rev().flat_map(|step| &step.before).cloned() {
             let mut restore = |id, change: &dyn Fn(&mut Registry)| past.registries.get_mut(&id).map(change);
             match replaced {
-                Replaced::Settings(id, was) => drop(restore(id, &|it| it.settings = Settings::clone(&was))),
-                Replaced::Active(id, was) => drop(restore(id, &|it| it.active = was)),
-                Replaced::NotRetired(id) => drop(restore(id, &|it| it.retired = false)),
-                Replaced::NoRegistry(id) => drop(past.registries.remove(&id)),
-                Replaced::OnceCovered(id, was) => drop(covered.insert(id, was)),
-                Replaced::NoTenant(id) if id == tenant => past.tenants = Tenants::default(),
-                Replaced::Tenant(id, was) => {
-                    if let Some(is) = past.tenants.get(&id).cloned() {
-                        past.tenants.insert(Tenant { terms: was.0, options: was.1, ..Tenant::clone(&is) });
+                PreviousValue::Settings(id, old) => {
+                    drop(restore(id, &|registry| registry.settings = Settings::clone(&old)))
+                }
+                PreviousValue::Active(id, old) => drop(restore(id, &|registry| registry.active = old)),
+                PreviousValue::NotRetired(id) => drop(restore(id, &|registry| registry.retired = false)),
+                PreviousValue::NoRegistry(id) => drop(past.registries.remove(&id)),
+                PreviousValue::OnceCovered(id, old) => drop(covered.insert(id, old)),
+                PreviousValue::NoTenant(id) if id == tenant => past.tenants = Tenants::default(),
+                PreviousValue::Tenant(id, old) => {
+                    if let Some(new) = past.tenants.get(&id).cloned() {
+                        past.tenants.insert(Tenant { terms: old.0, options: old.1, ..Tenant::clone(&new) });
                     }
                 }
-                Replaced::NoTenant(_) => {}
-                Replaced::NoRule(id) => drop(past.rules.remove(&id)),
-                Replaced::Rule(rule) => drop(past.rules.insert(rule.id, Arc::from(rule))),
-                Replaced::Unconfirmed(was) => unconfirmed = was,
+                PreviousValue::NoTenant(_) => {}
+                PreviousValue::NoRule(id) => drop(past.rules.remove(&id)),
+                PreviousValue::Rule(rule) => drop(past.rules.insert(rule.id, Arc::from(rule))),
+                PreviousValue::Unconfirmed(old) => unconfirmed = old,
             }
         }
         let mut deleted = Vec::new();
         for (id, registry) in &mut past.registries {
-            // Later versions must not count as something that the registry had covered.
+            // Later versions must not count toward the registry's past coverage.
             registry.versions.retain(|version, _| Some(*version) == registry.active);
-            registry.given_up = covered.remove(id).unwrap_or_default();
-            if registry.is_consulted() && registry.active_version().is_none() {
+            registry.discarded_coverage = covered.remove(id).unwrap_or_default();
+            if registry.is_in_use() && registry.active_version().is_none() {
                 deleted.extend(registry.active.map(|version| (*id, version)));
             }
         }
-        PastView { view: View { unconfirmed, ..View::after(&past, current) }, deleted }
+        PastView { view: View { restore_unconfirmed: unconfirmed, ..View::from_previous(&past, current) }, deleted }
     }
 }
 
@@ -285,15 +295,15 @@ impl Catalog {
 mod tests {
     use super::*;
     use crate::audit::Actor;
-    use crate::catalog::apply::founded;
+    use crate::catalog::apply::bootstrapped;
     use crate::catalog::{Change, NewRegistry};
     use crate::registry::RegistryKind;
     use crate::release::LEVEL;
     use crate::rule::Pattern;
     use crate::tenant::SettingsPatch;
 
-    fn started() -> Catalog {
-        let mut catalog = Catalog { level: LEVEL, ..founded() };
+    fn catalog_with_history() -> Catalog {
+        let mut catalog = Catalog { level: LEVEL, ..bootstrapped() };
         catalog.apply(Change::OpenAudit { key: "k".into() });
         catalog.apply(Change::ObserveClock { now_ms: 10, confirm: false });
         catalog
@@ -316,7 +326,7 @@ mod tests {
 
     #[test]
     fn each_earlier_view_is_restored_for_its_time() {
-        let (mut catalog, mut views) = (started(), Vec::new());
+        let (mut catalog, mut views) = (catalog_with_history(), Vec::new());
         let registry = RegistryId(catalog.next.registry + 1);
         for (change, at_ms) in [
             Change::CreateRegistry(NewRegistry::named("tx", RegistryKind::State)),
@@ -332,10 +342,10 @@ mod tests {
         .into_iter()
         .zip((100..).step_by(100))
         {
-            views.push((at_ms - 1, View { revision: 0, ..View::of(&catalog) }));
+            views.push((at_ms - 1, View { revision: 0, ..View::from_catalog(&catalog) }));
             apply_at(&mut catalog, at_ms, change);
         }
-        views.push((500, View { revision: 0, ..View::of(&catalog) }));
+        views.push((500, View { revision: 0, ..View::from_catalog(&catalog) }));
         for (at_ms, view) in views {
             assert_eq!(view_at(&catalog, at_ms), Some(view), "at {at_ms}");
         }
@@ -344,25 +354,31 @@ mod tests {
 
     #[test]
     fn global_policy_rules_are_restored_in_the_view_of_every_tenant() {
-        let mut catalog = started();
-        apply_at(&mut catalog, 20, Change::CreateTenant { name: "other".into(), terms: Terms::default() });
+        let mut catalog = catalog_with_history();
+        apply_at(&mut catalog, 20, Change::CreateTenant { name: "other".into(), terms: ListTerms::default() });
         let other = catalog.tenant_named("other").expect("created").id;
         let version_at = |catalog: &Catalog, at_ms| {
-            let epoch = catalog.history.timeline(other).epoch(at_ms).expect("known");
-            crate::policy::Rulebook::of(&catalog.past_view(other, epoch, &View::default()).view, other).version()
+            let epoch = catalog.history.timeline(other).epoch(at_ms).expect("within the history");
+            crate::policy::Rulebook::for_tenant(&catalog.past_view(other, epoch, &View::default()).view, other)
+                .version()
         };
         let (before, mut options) = (version_at(&catalog, 50), TenantOptions::default());
-        let (place, start) = ("US-LA".parse().unwrap(), jiff::Timestamp::UNIX_EPOCH);
-        options.global_rules.closures.push(crate::policy::Closure { place, start, end: None, reason: "storm".into() });
+        let (jurisdiction, start) = ("US-LA".parse().unwrap(), jiff::Timestamp::UNIX_EPOCH);
+        options.global_rules.closures.push(crate::policy::Closure {
+            place: jurisdiction,
+            start,
+            end: None,
+            reason: "storm".into(),
+        });
         let patch = SettingsPatch { options: Some(options), ..SettingsPatch::new(DEFAULT_TENANT_ID, None) };
         apply_at(&mut catalog, 100, Change::PatchTenant(patch.into()));
         assert_eq!([50, 150].map(|at_ms| version_at(&catalog, at_ms) == before), [true, false]);
     }
 
     #[test]
-    fn a_tenant_that_fills_the_history_loses_only_its_own_past() {
-        let mut catalog = started();
-        apply_at(&mut catalog, 20, Change::CreateTenant { name: "busy".into(), terms: Terms::default() });
+    fn busy_tenant_evicts_only_its_own_steps() {
+        let mut catalog = catalog_with_history();
+        apply_at(&mut catalog, 20, Change::CreateTenant { name: "busy".into(), terms: ListTerms::default() });
         let busy = catalog.tenant_named("busy").expect("created").id;
         for at_ms in 100..1_200 {
             apply_at(&mut catalog, at_ms, rule(1, busy, &"x".repeat(1_000)));
@@ -373,12 +389,12 @@ mod tests {
     }
 
     #[test]
-    fn a_change_without_a_time_or_from_a_clock_that_was_ahead_makes_the_past_unknown() {
-        let mut undated = started();
+    fn undated_or_future_change_resets_history() {
+        let mut undated = catalog_with_history();
         undated.apply(rule(1, DEFAULT_TENANT_ID, ""));
         assert_eq!(view_at(&undated, 50), None);
 
-        let mut ahead = started();
+        let mut ahead = catalog_with_history();
         apply_at(&mut ahead, u64::MAX / 2, rule(1, DEFAULT_TENANT_ID, ""));
         ahead.apply(Change::ObserveClock { now_ms: 60, confirm: false });
         assert_eq!((view_at(&ahead, 50), view_at(&ahead, 60).map(|view| view.rules.len())), (None, Some(1)));

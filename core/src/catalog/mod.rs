@@ -1,8 +1,8 @@
-//! The catalog: all that the meta group decides. Pure state and pure changes, applied alike by
-//! every meta voter, and by every router and node that follows them.
+//! The catalog: the cluster metadata that the meta Raft group replicates. Meta voters, and the routers and nodes that
+//! follow them, apply the same changes deterministically.
 //!
-//! Start at [`Catalog::apply`]. Nothing here knows of time, chance or I/O: whoever proposes a
-//! change brings them along in it.
+//! Start at [`Catalog::apply`]. This module uses no clock, randomness or I/O: the proposer puts any such input into the
+//! change.
 
 mod apply;
 mod change;
@@ -10,7 +10,7 @@ mod clock;
 pub mod history;
 pub mod moves;
 pub mod recoveries;
-mod refusal;
+mod rejection;
 mod restore;
 
 use std::collections::BTreeMap;
@@ -21,12 +21,12 @@ use serde::{Deserialize, Serialize};
 pub use self::change::{Change, Decision, NewRegistry, NodeAddresses};
 pub use self::clock::ClockRecord;
 use self::history::History;
-pub use self::moves::{Duty, Move, Moves, PastPlan, Plan, Purpose, Repair};
+pub use self::moves::{Move, NodeMode, PastPlan, Plan, PlanInfo, RebalanceState, RepairState};
 pub use self::recoveries::{Lineage, Recoveries, Recovery, Survivor};
-pub use self::refusal::Refusal;
-pub use self::restore::{Clue, Predecessors, RestoreDetails, RestorePart, Restored, Restoring};
+pub use self::rejection::CatalogRejection;
+pub use self::restore::{PendingRestore, PredecessorClue, Predecessors, RestoreDetails, RestorePart, RestoreRecord};
 use crate::access::Keys;
-use crate::audit::Audit;
+use crate::audit::AuditState;
 use crate::ids::{NodeId, RegistryId, RequestId, ShardId, VersionId};
 use crate::registry::Registry;
 use crate::release::Release;
@@ -34,116 +34,118 @@ use crate::rule::Rule;
 use crate::shared_map::SharedMap;
 use crate::tenant::{Tenant, Tenants};
 
-/// Most nodes that a catalog holds.
+/// The maximum number of nodes in a cluster.
 pub const MAX_NODES: usize = 1_000;
-/// Most registries that a catalog holds.
+/// The maximum number of registries in a cluster.
 pub const MAX_REGISTRIES: usize = 1_000;
-/// Most tenants that a catalog holds.
+/// The maximum number of tenants in a cluster.
 pub const MAX_TENANTS: usize = 20_000;
-/// Most shards that a cluster can be founded with.
+/// The maximum shard count at bootstrap.
 pub const MAX_SHARDS: u32 = 4_096;
 
-/// Everything that is decided by consensus.
+/// The cluster metadata, agreed on by consensus.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Catalog {
-    /// Counts the changes made.
+    /// Incremented by every change that modifies the catalog.
     pub revision: u64,
-    /// The revision at which something last changed that can change a verdict.
+    /// The revision of the last change to the view, which is the part of the catalog that can affect a verdict.
     pub view_revision: u64,
-    /// What was settled when the cluster was founded.
-    pub founding: Option<Founding>,
-    /// Every node that ever joined and was not retired, by id.
+    /// The cluster's fixed parameters, or `None` before bootstrap.
+    #[serde(rename = "founding")]
+    pub bootstrap: Option<BootstrapConfig>,
+    /// All nodes that have joined and are not retired.
     pub nodes: BTreeMap<NodeId, Node>,
-    /// Where each shard's replicas are; empty until enough nodes have joined.
+    /// The nodes that host each shard. Empty until enough nodes have joined.
     pub shard_map: ShardMap,
-    /// Where replicas are going, and what is wanted of nodes.
-    pub moves: Moves,
-    /// All registries, by number.
+    /// Rebalancing plans, node modes and node repairs.
+    pub moves: RebalanceState,
+    /// All registries, by ID.
     pub registries: BTreeMap<RegistryId, Registry>,
     /// All tenants.
     pub tenants: Tenants,
-    /// All rules, by id.
+    /// All blocking rules, by ID.
     pub rules: SharedMap<RequestId, Arc<Rule>>,
-    /// The next ids to give: none is ever given twice.
+    /// Counters for ID allocation. IDs are never reused.
     pub next: NextIds,
-    /// What it will hold, while it is restored from a backup.
-    pub restoring: Option<Box<Restoring>>,
-    /// The backup that it was restored from, if it was.
-    pub restored: Option<Restored>,
-    /// Shards that lost their majority for good.
+    /// The staged content of a restore in progress.
+    pub restoring: Option<Box<PendingRestore>>,
+    /// The completed restore, if this cluster was restored from a backup.
+    pub restored: Option<RestoreRecord>,
+    /// Recoveries of shards that permanently lost their quorum.
     pub recoveries: Recoveries,
-    /// The feature level that all members know (see [`crate::release`]).
+    /// The feature level that all members support (see [`crate::release`]).
     #[serde(default)]
     pub level: u32,
-    /// The level beyond which operators do not let it rise.
+    /// An operator's cap on the feature level.
     #[serde(default)]
     pub level_held_at: Option<u32>,
-    /// The API keys of callers.
+    /// The API keys of clients.
     #[serde(default)]
     pub keys: Keys,
-    /// The audit log.
-    #[serde(default, skip_serializing_if = "Audit::is_empty")]
-    pub audit: Audit,
+    /// The open audit log and the changes that are not archived yet.
+    #[serde(default, skip_serializing_if = "AuditState::is_empty")]
+    pub audit: AuditState,
     /// The recent changes of the view. Kept from feature level 5.
     #[serde(default, skip_serializing_if = "History::is_empty")]
     pub history: History,
     /// The last trusted time. Kept from feature level 5.
     #[serde(default, skip_serializing_if = "ClockRecord::is_empty")]
     pub clock: ClockRecord,
-    /// The clusters whose place this one takes. Kept from feature level 5.
+    /// The clusters that this one replaces. Kept from feature level 5.
     #[serde(default, skip_serializing_if = "Predecessors::is_empty")]
     pub predecessors: Predecessors,
 }
 
-/// What is settled once, when a cluster is founded.
+/// Cluster parameters that are fixed at bootstrap.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Founding {
-    /// Names the cluster: messages of another one are refused.
+pub struct BootstrapConfig {
+    /// The cluster ID. Messages from other clusters are rejected.
     pub cluster: u128,
-    /// Key of the HMAC under which phone numbers appear in logs.
+    /// The HMAC key used to pseudonymize phone numbers in logs and to hash API keys.
     #[serde(with = "serde_bytes")]
     pub log_key: [u8; 32],
-    /// Number of shards, fixed for good.
+    /// The number of shards. It can never change.
     pub shards: u32,
-    /// Replicas of each shard.
+    /// The number of replicas per shard.
     pub replication: u32,
-    /// Nodes that must have joined before the shards are placed.
+    /// The number of nodes that must join before shards are assigned.
     pub initial_nodes: u32,
 }
 
 /// One storage process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Node {
-    /// Its id.
+    /// The ID assigned when the node joined.
     pub id: NodeId,
-    /// Made by the node with its data folder: a node that lost its folder is another node.
+    /// The random ID of the node's data directory. A node that loses its directory rejoins as a new node.
     pub incarnation: u128,
-    /// Where it listens. An address is empty once another node has taken it over.
+    /// The node's listen addresses. An address is cleared when another node takes it over.
     pub addresses: NodeAddresses,
     /// Failure zone, for spreading replicas.
     pub zone: String,
-    /// What it runs, as it said when it started last.
+    /// The software release that the node reported at its last start.
     #[serde(default)]
-    pub runs: Release,
+    #[serde(rename = "runs")]
+    pub release: Release,
 }
 
-/// Where each shard's replicas are.
+/// The assignment of shard replicas to nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShardMap {
     /// Voters of each shard, by shard number.
     pub replicas: Vec<Vec<NodeId>>,
 }
 
-/// Counters of ids.
+/// Counters for ID allocation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NextIds {
-    /// The last node id given.
+    /// The last node ID allocated.
     pub node: NodeId,
-    /// The last registry number given.
+    /// The last registry ID allocated.
     pub registry: u32,
-    /// The last version given, over all registries.
+    /// The last version ID allocated, across all registries.
     pub version: u64,
-    /// The last tenant number given.
+    /// The last tenant ID allocated.
     pub tenant: u32,
 }
 
@@ -152,7 +154,7 @@ pub struct NextIds {
 impl Catalog {
     /// The cluster's secret under which API keys are hashed; `None` before the cluster is bootstrapped.
     pub fn hmac_key(&self) -> Option<[u8; 32]> {
-        self.founding.as_ref().map(|founding| founding.log_key)
+        self.bootstrap.as_ref().map(|config| config.log_key)
     }
 
     /// Finds a registry by its name.
@@ -162,7 +164,7 @@ impl Catalog {
 
     /// Finds a tenant by its name.
     pub fn tenant_named(&self, name: &str) -> Option<&Tenant> {
-        self.tenants.named(name).map(Arc::as_ref)
+        self.tenants.get_by_name(name).map(Arc::as_ref)
     }
 
     /// The active version of a registry.
@@ -174,7 +176,7 @@ impl Catalog {
 // === impl Node ===
 
 impl Node {
-    /// Whether the catalog says where it listens: not if another node has taken its address.
+    /// Whether the catalog has both of the node's addresses. `false` if another node has taken one over.
     pub fn is_reachable(&self) -> bool {
         !self.addresses.service.is_empty() && !self.addresses.raft.is_empty()
     }
@@ -183,7 +185,7 @@ impl Node {
 // === impl ShardMap ===
 
 impl ShardMap {
-    /// Number of shards that are placed.
+    /// The number of shards that are assigned to nodes.
     pub fn shards(&self) -> u32 {
         u32::try_from(self.replicas.len()).expect("bounded by MAX_SHARDS")
     }
@@ -193,7 +195,7 @@ impl ShardMap {
         self.replicas.get(shard.0 as usize).map_or(&[], Vec::as_slice)
     }
 
-    /// The shards of which a node holds a replica.
+    /// The shards that have a replica on `node`.
     pub fn shards_of(&self, node: NodeId) -> impl Iterator<Item = ShardId> + '_ {
         self.replicas
             .iter()

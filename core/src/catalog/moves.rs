@@ -1,4 +1,4 @@
-//! Plans of moves: what the catalog remembers of replicas on their way from one node to another.
+//! Rebalancing state in the catalog: plans that move replicas between nodes, node modes and node repairs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,134 +7,138 @@ use serde::{Deserialize, Serialize};
 use super::Catalog;
 use crate::ids::{NodeId, RequestId, ShardId};
 
-/// Most moves of one plan.
+/// The maximum number of moves in a plan.
 pub const MAX_MOVES: usize = 16_384;
-/// Most plans that are remembered once they have ended.
-pub const MAX_HISTORY: usize = 50;
-/// Longest reason of a plan, bytes.
-pub const MAX_WHY: usize = 256;
+/// The maximum number of finished plans to retain.
+pub const MAX_PAST_PLANS: usize = 50;
+/// The maximum length of a plan's reason.
+pub const MAX_PLAN_REASON_BYTES: usize = 256;
 
-/// What an operator wants of a node.
+/// The desired state of a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Duty {
-    /// It holds replicas, and takes new ones.
+pub enum NodeMode {
+    /// The node hosts replicas and accepts new ones.
     #[default]
     Serving,
-    /// It gives its replicas and leaderships away, and takes none.
+    /// The node hands off its replicas and leaderships, and accepts no new ones.
     Draining,
-    /// It is not coming back, or without its data: its replicas are made anew elsewhere.
+    /// The node or its data is permanently gone. Its replicas are rebuilt elsewhere.
     Lost,
 }
 
-/// How far a node is that has found damage in its data. It comes back without it, under another id: a replica that forgot
-/// what it promised must not vote as the one that promised it.
+/// The repair progress of a node with corrupt data. The node rejoins empty under a new ID, because a replica that has
+/// lost its Raft state must not vote under its old identity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Repair {
-    /// It waits for the word to give its data up, and serves what it can read until then.
+pub enum RepairState {
+    /// The node waits for permission to discard its data. Until then, it serves the data that it can read.
     Waiting,
-    /// It may give its data up; nobody counts on it any more.
+    /// The node may discard its data. The cluster no longer relies on it.
     Granted,
-    /// It has come back as this node, which is to hold its replicas.
+    /// The node has rejoined with this ID. That successor will take over its replicas.
     Succeeded(NodeId),
 }
 
-/// One replica goes from one node to another.
+/// The transfer of one replica from one node to another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Move {
-    /// Of which shard.
+    /// The replica's shard.
     pub shard: ShardId,
-    /// The node that takes it.
+    /// The destination node.
     pub to: NodeId,
-    /// The node that gives it up; or the name of a place that is vacant since the shard was recovered.
+    /// The source node, or the ID of a replica slot that a recovery left vacant.
     pub from: NodeId,
 }
 
-/// What a plan is for.
+/// A plan's reason, bandwidth limit and creation time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Purpose {
-    /// In words, for people.
-    pub why: String,
-    /// Bytes a second that each sender of a replica's state may use; 0 for as many as it can.
+pub struct PlanInfo {
+    /// A human-readable explanation.
+    #[serde(rename = "why")]
+    pub reason: String,
+    /// The bandwidth limit of each snapshot sender, in bytes per second. 0 means unlimited.
     pub throttle: u64,
-    /// When it was made, milliseconds since 1970.
+    /// The creation time, in Unix milliseconds.
     pub made_ms: u64,
 }
 
-/// The moves that are being made.
+/// A rebalancing plan in progress.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
-    /// Names it.
+    /// The plan's ID.
     pub id: RequestId,
-    /// What for.
-    pub purpose: Purpose,
-    /// The catalog's revision since it was adopted: a node that knows of its part knows at least this.
+    /// The plan's reason, bandwidth limit and creation time.
+    pub purpose: PlanInfo,
+    /// The catalog revision that adopted the plan. A node that knows about its moves has at least this revision.
     pub since: u64,
-    /// Moves not done yet, in the order in which they begin. One of a shard at a time.
-    pub left: Vec<Move>,
-    /// How many were done.
+    /// Unfinished moves, in starting order. Each shard runs one move at a time.
+    #[serde(rename = "left")]
+    pub remaining: Vec<Move>,
+    /// The number of completed moves.
     pub done: u32,
-    /// How many were given up, because it was cancelled.
+    /// The number of moves dropped because the plan was canceled.
     pub dropped: u32,
-    /// No more moves begin; those under way are finished or taken back.
+    /// If set, no more moves start. Moves in progress finish or roll back.
     pub cancelled: bool,
 }
 
-/// A plan that has ended.
+/// A completed or canceled plan.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PastPlan {
-    /// Its name.
+    /// The plan's ID.
     pub id: RequestId,
-    /// What it was for.
-    pub purpose: Purpose,
-    /// How many moves were done.
+    /// The plan's reason, bandwidth limit and creation time.
+    pub purpose: PlanInfo,
+    /// The number of completed moves.
     pub done: u32,
-    /// How many were not, because it was cancelled.
+    /// The number of moves dropped because the plan was canceled.
     pub dropped: u32,
-    /// When it ended, milliseconds since 1970.
+    /// The end time, in Unix milliseconds.
     pub ended_ms: u64,
 }
 
-/// Where replicas are going.
+/// The cluster's rebalancing state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Moves {
-    /// The plan that is being carried out.
+pub struct RebalanceState {
+    /// The plan in progress.
     pub plan: Option<Plan>,
-    /// Those that have ended, the newest last.
+    /// Finished plans, oldest first.
     pub past: Vec<PastPlan>,
-    /// Shards whose replicas are not where they were first placed: their groups exist, and are never founded again.
+    /// Shards whose replicas have changed since the initial placement. Their Raft groups exist and must never be
+    /// bootstrapped again.
     pub moved: BTreeSet<ShardId>,
-    /// What is wanted of each node; those that are not named serve.
-    pub duties: BTreeMap<NodeId, Duty>,
-    /// Nodes that have found damage in their data, until they are retired.
-    pub repairs: BTreeMap<NodeId, Repair>,
+    /// The mode of each node. A node without an entry is serving.
+    #[serde(rename = "duties")]
+    pub node_modes: BTreeMap<NodeId, NodeMode>,
+    /// Nodes that have reported corrupt data. An entry is removed when its node is retired.
+    pub repairs: BTreeMap<NodeId, RepairState>,
 }
 
 // === impl Catalog ===
 
 impl Catalog {
-    /// What is wanted of a node.
-    pub fn duty(&self, node: NodeId) -> Duty {
-        self.moves.duties.get(&node).copied().unwrap_or_default()
+    /// The node's mode, which is `Serving` by default.
+    pub fn node_mode(&self, node: NodeId) -> NodeMode {
+        self.moves.node_modes.get(&node).copied().unwrap_or_default()
     }
 
-    /// The node on which a replica of the shard is being made.
+    /// The destination of the shard's current move, if it has one.
     pub fn incoming(&self, shard: ShardId) -> Option<NodeId> {
         self.moves.plan.as_ref()?.current(shard).map(|step| step.to)
     }
 
-    /// The nodes that hold a replica of the shard, or on which one is being made.
+    /// The nodes that have or are receiving a replica of the shard.
     pub fn hosts(&self, shard: ShardId) -> Vec<NodeId> {
         let replicas = self.shard_map.replicas(shard);
         let incoming = self.incoming(shard).filter(|node| !replicas.contains(node));
         replicas.iter().copied().chain(incoming).collect()
     }
 
-    /// The shards that a node hosts.
+    /// The shards that have a replica on `node`, including replicas that it is receiving.
     pub fn hosted_by(&self, node: NodeId) -> Vec<ShardId> {
         let mut shards: BTreeSet<ShardId> = self.shard_map.shards_of(node).collect();
         if let Some(plan) = &self.moves.plan {
-            let to_it = plan.left.iter().filter(|step| step.to == node);
-            shards.extend(to_it.filter(|step| plan.current(step.shard) == Some(step)).map(|step| step.shard));
+            let inbound = plan.remaining.iter().filter(|step| step.to == node);
+            shards.extend(inbound.filter(|step| plan.current(step.shard) == Some(step)).map(|step| step.shard));
         }
         shards.into_iter().collect()
     }
@@ -143,13 +147,13 @@ impl Catalog {
 // === impl Plan ===
 
 impl Plan {
-    /// The move of a shard that is under way or comes next.
+    /// The shard's move in progress, or its next move.
     pub fn current(&self, shard: ShardId) -> Option<&Move> {
-        self.left.iter().find(|step| step.shard == shard)
+        self.remaining.iter().find(|step| step.shard == shard)
     }
 
-    /// All moves, done or not.
+    /// The number of moves: completed, dropped and remaining.
     pub fn total(&self) -> usize {
-        self.done as usize + self.dropped as usize + self.left.len()
+        self.done as usize + self.dropped as usize + self.remaining.len()
     }
 }

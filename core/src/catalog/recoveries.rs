@@ -1,6 +1,6 @@
-//! Recoveries: what the catalog remembers of shards that lost their majority for good and went on from one replica.
+//! Records of unsafe recoveries, in which a shard that permanently lost its quorum restarted from one replica.
 //!
-//! Nothing of it is ever forgotten: it says which promises were broken, when, and why. See `docs/adr/0016`.
+//! These records are never deleted, because they show which guarantees were broken, when and why. See `docs/adr/0016`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,111 +9,116 @@ use serde::{Deserialize, Serialize};
 use super::Catalog;
 use crate::ids::{NodeId, Position, RequestId, ShardId};
 
-/// Most recoveries of a cluster's life. They are never forgotten, so there must be an end.
+/// The maximum number of recoveries in a cluster's lifetime. Records are never deleted, so they need a bound.
 pub const MAX_RECOVERIES: usize = 100;
 
-/// Longest reason of a recovery, bytes.
-pub const MAX_REASON: usize = 1_024;
+/// The maximum length of a recovery's reason.
+pub const MAX_RECOVERY_REASON_BYTES: usize = 1_024;
 
-/// A shard that is to go on from one replica.
+/// The surviving replica that a shard restarts from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Survivor {
-    /// The shard.
+    /// The shard to recover.
     pub shard: ShardId,
-    /// The node with the replica that is left; of several, the one with the newest log.
+    /// The replica's node. If several replicas survive, this is the one with the newest log.
     pub node: NodeId,
-    /// Where its log ended when it was looked at.
+    /// The replica's last log position when it was inspected.
     pub last: Position,
-    /// The generation of the shard's group by which it was looked at.
+    /// The shard's generation when the replica was inspected.
     pub generation: u64,
 }
 
-/// Shards that went on from one replica each.
+/// One recovery of one or more shards.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recovery {
-    /// Names it.
+    /// The recovery's ID.
     pub id: RequestId,
-    /// In the words of whoever had it done.
-    pub why: String,
-    /// When, milliseconds since 1970.
+    /// The operator's explanation.
+    #[serde(rename = "why")]
+    pub reason: String,
+    /// The time of the recovery, in Unix milliseconds.
     pub at_ms: u64,
-    /// The catalog's revision since then.
+    /// The catalog revision that the recovery produced.
     pub revision: u64,
-    /// The nodes that were given up, each with the data folder that it had.
+    /// The nodes declared lost, each with its incarnation (the ID of its data directory).
     pub lost: BTreeMap<NodeId, u128>,
-    /// The shards, with the replicas that they went on from.
+    /// The recovered shards and the replicas that they restarted from.
     pub shards: Vec<Survivor>,
 }
 
-/// The group of a shard that was recovered.
+/// The origin of a recovered shard's current Raft group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lineage {
-    /// How often it was.
+    /// The number of times that the shard has been recovered.
     pub generation: u64,
-    /// The node from which it went on the last time.
+    /// The node that the shard last restarted from.
     pub survivor: NodeId,
 }
 
-/// All recoveries.
+/// The cluster's recovery records.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recoveries {
-    /// The newest last.
+    /// All recoveries, oldest first.
     pub past: Vec<Recovery>,
-    /// The groups that were recovered; the others are of generation 0.
+    /// The recovered shards. All other shards are at generation 0.
     pub lineages: BTreeMap<ShardId, Lineage>,
-    /// Replicas that a recovered shard lacks yet, each by the name of the node that had it, or by a name that no node has. A
-    /// move from there fills the place.
+    /// The unfilled replica slots of each recovered shard. A slot is labeled with the ID of its lost node, or with an
+    /// ID that no node has. A move from that ID fills the slot.
     pub vacant: BTreeMap<ShardId, Vec<NodeId>>,
 }
 
 // === impl Catalog ===
 
 impl Catalog {
-    /// The generation of a shard's group. What a replica of another one says does not count.
+    /// The number of times that a shard has been recovered. Messages from replicas of another generation are ignored.
     pub fn generation(&self, shard: ShardId) -> u64 {
         self.recoveries.lineages.get(&shard).map_or(0, |lineage| lineage.generation)
     }
 
-    /// Where each shard's replicas are or are missing, for plans.
-    pub fn places(&self) -> Vec<Vec<NodeId>> {
-        let mut places = self.shard_map.replicas.clone();
+    /// Each shard's replicas followed by its vacant slots, as input for rebalancing plans.
+    pub fn replica_slots(&self) -> Vec<Vec<NodeId>> {
+        let mut slots = self.shard_map.replicas.clone();
         for (shard, vacant) in &self.recoveries.vacant {
-            if let Some(replicas) = places.get_mut(shard.0 as usize) {
+            if let Some(replicas) = slots.get_mut(shard.0 as usize) {
                 replicas.extend(vacant);
             }
         }
-        places
+        slots
     }
 
-    /// The nodes of the catalog that a recovery gave up.
-    pub fn given_up(&self) -> BTreeSet<NodeId> {
-        self.nodes.keys().copied().filter(|node| self.recoveries.gave_up(*node)).collect()
+    /// The nodes that a recovery declared lost and that are not retired yet.
+    pub fn nodes_declared_lost(&self) -> BTreeSet<NodeId> {
+        self.nodes.keys().copied().filter(|node| self.recoveries.is_declared_lost(*node)).collect()
     }
 }
 
 // === impl Recoveries ===
 
 impl Recoveries {
-    /// How many replicas a shard lacks since it was recovered.
-    pub fn lacks(&self, shard: ShardId) -> usize {
+    /// The number of replicas that a recovered shard is still missing.
+    pub fn vacancies(&self, shard: ShardId) -> usize {
         self.vacant.get(&shard).map_or(0, Vec::len)
     }
 
-    /// Whether a recovery gave up this node. Its id is never given again.
-    pub fn gave_up(&self, node: NodeId) -> bool {
+    /// Whether a recovery declared this node lost. Its ID is never reused.
+    pub fn is_declared_lost(&self, node: NodeId) -> bool {
         self.past.iter().any(|recovery| recovery.lost.contains_key(&node))
     }
 
-    /// The id that the node with this data folder had, if a recovery gave it up.
-    pub fn lost(&self, incarnation: u128) -> Option<NodeId> {
+    /// The ID of the node with this data directory, if a recovery declared it lost.
+    pub fn lost_node_id(&self, incarnation: u128) -> Option<NodeId> {
         let lost = self.past.iter().flat_map(|recovery| &recovery.lost);
-        lost.into_iter().find(|(_, folder)| **folder == incarnation).map(|(node, _)| *node)
+        lost.into_iter().find(|(_, candidate)| **candidate == incarnation).map(|(node, _)| *node)
     }
 
     /// The recoveries of a shard.
-    pub fn of(&self, shard: ShardId) -> impl Iterator<Item = (&Recovery, &Survivor)> {
+    pub fn for_shard(&self, shard: ShardId) -> impl Iterator<Item = (&Recovery, &Survivor)> {
         self.past.iter().flat_map(move |recovery| {
-            recovery.shards.iter().filter(move |survivor| survivor.shard == shard).map(move |from| (recovery, from))
+            recovery
+                .shards
+                .iter()
+                .filter(move |survivor| survivor.shard == shard)
+                .map(move |survivor| (recovery, survivor))
         })
     }
 }

@@ -1,5 +1,5 @@
-//! A catalog being restored from a backup: what it is to hold waits apart until the shards hold all of it, and then
-//! counts in one step. Until then the catalog has no registries, so that no check is CLEAR.
+//! Catalog state for restoring a backup. The backup's catalog is staged separately until the shards have all of its
+//! data, and then takes effect atomically. Until then the catalog has no registries, so no check returns CLEAR.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,56 +13,57 @@ use crate::rule::Rule;
 use crate::shared_map::SharedMap;
 use crate::tenant::{Tenant, Tenants};
 
-/// What a catalog that is being restored will hold.
+/// The staged catalog content of a restore in progress.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Restoring {
-    /// Names the backup.
+pub struct PendingRestore {
+    /// The backup's ID.
     pub backup: RequestId,
-    /// Its tenants.
+    /// The tenants staged so far.
     pub tenants: Tenants,
-    /// Its registries, by number.
+    /// The registries staged so far.
     pub registries: BTreeMap<RegistryId, Registry>,
-    /// Its rules, by id.
+    /// The rules staged so far.
     pub rules: SharedMap<RequestId, Arc<Rule>>,
 }
 
-/// A part of what a catalog will hold.
+/// One item of a backup's catalog.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(clippy::large_enum_variant, reason = "one part is handled at a time")]
 pub enum RestorePart {
     /// A tenant.
     Tenant(Tenant),
-    /// A registry; it has its active version at most, complete and made from no other.
+    /// A registry. It has at most its active version, which must be complete and have no parent.
     Registry(Box<Registry>),
     /// A rule.
     Rule(Rule),
 }
 
-/// Where a cluster's catalog came from, if it was restored. Kept for good.
+/// The permanent record of a completed restore.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Restored {
-    /// Names the backup.
+pub struct RestoreRecord {
+    /// The backup's ID.
     pub backup: RequestId,
-    /// The cluster that it was made of.
+    /// The ID of the source cluster.
     pub cluster: u128,
-    /// The catalog's revision there.
+    /// The source cluster's catalog revision.
     pub revision: u64,
-    /// The last ids that were given there.
+    /// The source cluster's ID counters.
     pub next: NextIds,
-    /// When the restore ended, milliseconds since 1970.
+    /// The time at which the restore finished, in Unix milliseconds.
     pub at_ms: u64,
-    /// Nobody has confirmed yet that opt-outs are there which came after the backup: until then no number is clear.
+    /// Set until it is confirmed that the opt-outs received after the backup are present. While set, no number is
+    /// CLEAR.
     #[serde(default)]
     pub unconfirmed: bool,
-    /// Kept from feature level 5.
+    /// Present from feature level 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub details: Option<RestoreDetails>,
 }
 
-/// What a restore brought back.
+/// The source and completeness of a restore.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoreDetails {
-    /// The full backup. [`Restored::backup`] differs from it if the change log was replayed.
+    /// The full backup. [`RestoreRecord::backup`] differs from it if the change log was replayed.
     pub backup: RequestId,
     /// Changes after this time may be missing, in milliseconds since 1970.
     pub complete_through_ms: u64,
@@ -70,28 +71,29 @@ pub struct RestoreDetails {
     pub replaced: BTreeSet<u128>,
 }
 
-/// The clusters whose place this one takes. While one is awaited, its opt-outs are missing here, and no number is CLEAR.
+/// The clusters that this one replaces. Until a predecessor is restored or abandoned, its opt-outs are missing here and
+/// no number is CLEAR.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Predecessors {
-    /// Those that routers have found, until a restore or a decision to start fresh.
-    pub awaited: BTreeMap<u128, Clue>,
-    /// Those that were restored here, or given up.
+    /// Predecessors that routers have detected, pending a restore or a decision to start fresh.
+    pub awaited: BTreeMap<u128, PredecessorClue>,
+    /// Predecessors that were restored here or abandoned.
     pub replaced: BTreeSet<u128>,
     /// The view revision at the end of the last restore.
     pub restored_view: u64,
 }
 
-/// How a router found a predecessor.
+/// How a router detected a predecessor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Clue {
-    /// The router's audit archive belongs to it.
+pub enum PredecessorClue {
+    /// The router's audit archive belongs to the predecessor.
     Archive,
-    /// The router's `expected_cluster_id` names it.
+    /// The router's `expected_cluster_id` is the predecessor's ID.
     ExpectedId,
 }
 
-impl Restored {
+impl RestoreRecord {
     /// The ID of the full backup.
     pub fn backup_id(&self) -> RequestId {
         self.details.as_ref().map_or(self.backup, |details| details.backup)
@@ -105,11 +107,11 @@ impl Predecessors {
     }
 }
 
-// === impl Restoring ===
+// === impl PendingRestore ===
 
-impl Restoring {
-    /// Nothing of the backup is there yet.
-    pub fn new(backup: RequestId) -> Restoring {
-        Restoring { backup, tenants: Tenants::default(), registries: BTreeMap::new(), rules: SharedMap::default() }
+impl PendingRestore {
+    /// Starts a restore with nothing staged.
+    pub fn new(backup: RequestId) -> PendingRestore {
+        PendingRestore { backup, tenants: Tenants::default(), registries: BTreeMap::new(), rules: SharedMap::default() }
     }
 }

@@ -1,20 +1,21 @@
-//! The one place where values become bytes for logs, disks and messages between processes, and grow without a break.
+//! The versioned serialization format for Raft logs, storage and messages between processes.
 //!
-//! A value is written as MessagePack in which fields and variants go by their names. So a release reads what an earlier one
-//! wrote, and, while a cluster is upgraded node by node, what a later one writes:
+//! Values are encoded as MessagePack with named fields and variants. A release can therefore read data from earlier
+//! releases and, during a rolling upgrade, from later ones, as long as these rules are followed:
 //!
-//! - A new field has `#[serde(default)]`, and its default means what was meant before there was such a field. Who does not know a
-//!   field passes over it. It may be set only once all members know it ([`crate::catalog::Catalog::level`]), for who does not
-//!   know it would write the value back without it.
-//! - A new variant of an enum is written only once all members know it, likewise.
-//! - A field or a variant keeps its name for good (`#[serde(rename)]`, if the code's name changes) and its type.
-//! - Where that is not enough, a type names its predecessor: `#[serde(from = "...")]`.
+//! - A new field has `#[serde(default)]`, and its default preserves the old behavior. Older releases skip the field.
+//! - A new field may be set only once all members support it ([`crate::catalog::Catalog::level`]), because an older
+//!   member would write the value back without it.
+//! - Likewise, a new enum variant is written only once all members support it.
+//! - The serialized name and type of a field or variant never change. Use `#[serde(rename)]` when renaming one in code.
+//! - For any other change, convert from the old type with `#[serde(from = "...")]`.
 //!
-//! Golden bytes of every type are in `core/tests/golden/`: a change that breaks one of these rules breaks a test.
+//! `core/tests/golden/` has golden bytes for every type, so breaking one of these rules fails a test.
 //!
-//! The first byte says how the rest is written. [`codec3`] reads what release 0.1 stored.
+//! The first byte is the codec version. [`codec3`] reads data stored by release 0.1.
 //!
-//! The generic functions are `#[inline(never)]`, which lets a crate reuse the instances that its dependencies have compiled.
+//! The generic functions are `#[inline(never)]`, which lets a crate reuse the instances that its dependencies have
+//! compiled.
 
 pub mod codec3;
 
@@ -23,84 +24,87 @@ use std::io::ErrorKind;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 
-/// First byte of what this module writes. It would change only with the encoding itself.
+/// The first byte of every encoded value. It changes only if the encoding itself does.
 const VERSION: u8 = 4;
 
-/// Bytes that are not a value of the expected type.
+/// The bytes cannot be decoded as the expected type.
 #[derive(Debug, thiserror::Error)]
 pub enum CodecError {
-    /// Nothing to read.
+    /// The input is empty.
     #[error("encoded value is empty")]
     Empty,
-    /// Written by a release that encodes otherwise.
+    /// The value uses a newer codec version.
     #[error(
         "encoded value has version {0}, but this release supports versions up to {VERSION}: a newer release wrote it"
     )]
-    Newer(u8),
-    /// Of an encoding that values of this type never had.
+    NewerVersion(u8),
+    /// The value claims a codec version that was never used for this type.
     #[error("encoded value has version {0}, which is invalid for this type")]
     UnknownVersion(u8),
-    /// The bytes do not make a value.
+    /// MessagePack decoding failed.
     #[error("encoded value is damaged or requires a newer release")]
-    Damaged(#[source] rmp_serde::decode::Error),
-    /// The bytes do not make a value of codec 3.
+    Corrupt(#[source] rmp_serde::decode::Error),
+    /// Codec 3 (bincode) decoding failed.
     #[error("encoded value of codec 3 is damaged")]
-    Damaged3(#[source] bincode::error::DecodeError),
-    /// The value was followed by bytes that do not belong to it.
+    CorruptCodec3(#[source] bincode::error::DecodeError),
+    /// Extra bytes follow the value.
     #[error("encoded value has trailing bytes")]
-    Trailing,
+    TrailingBytes,
 }
 
-/// A type of which release 0.1 has stored values, by codec 3.
-pub trait Stored: DeserializeOwned {
-    /// What it was then. Its fields and variants have the names of today's, or it is serialized as today's type.
+/// A type that release 0.1 may have stored with codec 3.
+pub trait StoredType: DeserializeOwned {
+    /// The type's layout in release 0.1. It must have the same serialized field and variant names as the current type,
+    /// or serialize as the current type.
     type Codec3: Serialize + DeserializeOwned;
 }
 
-/// Encodes a value. Equal values give equal bytes as long as they hold no hash maps.
+/// Encodes a value. Equal values produce equal bytes, unless they contain hash maps.
 #[inline(never)]
 pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
     let mut bytes = vec![VERSION];
     value
         .serialize(&mut rmp_serde::Serializer::new(&mut bytes).with_struct_map())
-        .expect("memory takes every byte, and our types have no unserializable variants");
+        .expect("writing to a Vec succeeds, and our types have no unserializable variants");
     bytes
 }
 
-/// Decodes what [`encode`] wrote, here or in another release.
+/// Decodes the output of [`encode`] from this or another release.
 #[inline(never)]
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
     match bytes.split_first() {
         None => Err(CodecError::Empty),
-        Some((&VERSION, body)) => named(body),
-        Some((&version, _)) if version > VERSION => Err(CodecError::Newer(version)),
+        Some((&VERSION, body)) => decode_msgpack(body),
+        Some((&version, _)) if version > VERSION => Err(CodecError::NewerVersion(version)),
         Some((&version, _)) => Err(CodecError::UnknownVersion(version)),
     }
 }
 
-/// Decodes what was stored, by [`encode`] or by release 0.1.
+/// Like [`decode`], but also accepts values stored by release 0.1.
 #[inline(never)]
-pub fn open<T: Stored>(bytes: &[u8]) -> Result<T, CodecError> {
+pub fn decode_stored<T: StoredType>(bytes: &[u8]) -> Result<T, CodecError> {
     match bytes.split_first() {
         Some((&codec3::VERSION, body)) => {
-            let then: T::Codec3 = codec3::decode(body)?;
-            decode(&encode(&then))
+            let legacy: T::Codec3 = codec3::decode(body)?;
+            decode(&encode(&legacy))
         }
         _ => decode(bytes),
     }
 }
 
-/// Whether release 0.1 wrote this. What it wrote into logs is carried out as it did that.
+/// Whether release 0.1 wrote these bytes. Its log entries must be applied with that release's semantics.
 pub fn is_codec3(bytes: &[u8]) -> bool {
     bytes.first() == Some(&codec3::VERSION)
 }
 
-fn named<T: DeserializeOwned>(body: &[u8]) -> Result<T, CodecError> {
+fn decode_msgpack<T: DeserializeOwned>(body: &[u8]) -> Result<T, CodecError> {
     let mut reader = rmp_serde::Deserializer::from_read_ref(body);
-    let value = T::deserialize(&mut reader).map_err(CodecError::Damaged)?;
+    let value = T::deserialize(&mut reader).map_err(CodecError::Corrupt)?;
     match IgnoredAny::deserialize(&mut reader) {
-        Err(rmp_serde::decode::Error::InvalidMarkerRead(end)) if end.kind() == ErrorKind::UnexpectedEof => Ok(value),
-        _ => Err(CodecError::Trailing),
+        Err(rmp_serde::decode::Error::InvalidMarkerRead(error)) if error.kind() == ErrorKind::UnexpectedEof => {
+            Ok(value)
+        }
+        _ => Err(CodecError::TrailingBytes),
     }
 }
 
@@ -111,13 +115,13 @@ mod tests {
     use super::*;
 
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
-    struct Earlier {
+    struct OldSchema {
         name: String,
         size: u128,
     }
 
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
-    struct Later {
+    struct NewSchema {
         #[serde(default)]
         colour: Option<String>,
         size: u128,
@@ -125,39 +129,45 @@ mod tests {
     }
 
     #[test]
-    fn a_value_survives_the_round_trip() {
+    fn value_round_trips() {
         let value = (u128::MAX, 7u128, Some(String::from("x")), BTreeMap::from([(5u64, vec![1u16, 2, 3])]));
         type Value = (u128, u128, Option<String>, BTreeMap<u64, Vec<u16>>);
         assert_eq!(decode::<Value>(&encode(&value)).expect("decodes"), value);
     }
 
     #[test]
-    fn releases_with_and_without_a_field_read_each_other() {
-        let later = Later { colour: Some("red".into()), size: 7, name: "x".into() };
-        assert_eq!(decode::<Earlier>(&encode(&later)).expect("passes over it"), Earlier { name: "x".into(), size: 7 });
-        let earlier = Earlier { name: "x".into(), size: 7 };
-        assert_eq!(decode::<Later>(&encode(&earlier)).expect("does without"), Later { colour: None, ..later });
+    fn added_field_is_compatible_in_both_directions() {
+        let new = NewSchema { colour: Some("red".into()), size: 7, name: "x".into() };
+        assert_eq!(
+            decode::<OldSchema>(&encode(&new)).expect("skips the unknown field"),
+            OldSchema { name: "x".into(), size: 7 }
+        );
+        let old = OldSchema { name: "x".into(), size: 7 };
+        assert_eq!(
+            decode::<NewSchema>(&encode(&old)).expect("defaults the missing field"),
+            NewSchema { colour: None, ..new }
+        );
     }
 
     #[test]
-    fn damage_is_an_error_and_not_a_panic() {
+    fn corrupt_input_returns_error() {
         let bytes = encode(&vec![1u64, 2, 3]);
         assert!(matches!(decode::<Vec<u64>>(&[]), Err(CodecError::Empty)));
-        assert!(matches!(decode::<Vec<u64>>(&[9, 1]), Err(CodecError::Newer(9))));
+        assert!(matches!(decode::<Vec<u64>>(&[9, 1]), Err(CodecError::NewerVersion(9))));
         assert!(matches!(decode::<Vec<u64>>(&[3, 1]), Err(CodecError::UnknownVersion(3))));
-        assert!(matches!(decode::<Vec<u64>>(&bytes[..bytes.len() - 1]), Err(CodecError::Damaged(_))));
+        assert!(matches!(decode::<Vec<u64>>(&bytes[..bytes.len() - 1]), Err(CodecError::Corrupt(_))));
         let mut longer = bytes.clone();
         longer.push(0);
-        assert!(matches!(decode::<Vec<u64>>(&longer), Err(CodecError::Trailing)));
+        assert!(matches!(decode::<Vec<u64>>(&longer), Err(CodecError::TrailingBytes)));
     }
 
     #[test]
-    fn a_damaged_length_does_not_allocate() {
-        // A text, a run of bytes and a list that claim to have 2^32 - 1 of them.
+    fn corrupt_length_does_not_allocate() {
+        // A string, a byte array and an array that each claim a length of 2^32 - 1.
         for marker in [0xdb, 0xc6, 0xdd] {
             let bytes = [VERSION, marker, 255, 255, 255, 255, 1];
-            assert!(matches!(decode::<String>(&bytes), Err(CodecError::Damaged(_))));
-            assert!(matches!(decode::<Vec<u64>>(&bytes), Err(CodecError::Damaged(_))));
+            assert!(matches!(decode::<String>(&bytes), Err(CodecError::Corrupt(_))));
+            assert!(matches!(decode::<Vec<u64>>(&bytes), Err(CodecError::Corrupt(_))));
         }
     }
 }

@@ -1,97 +1,98 @@
-//! What a shard answers to a command.
+//! The results of shard commands. A *suppression* is an opt-out.
 
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
 use crate::block::BlockId;
-use crate::erasure::Erased;
+use crate::erasure::ErasureCounts;
 use crate::ids::{RequestId, VersionId};
 
-/// What a shard answers to a command.
+/// The result of applying a shard command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ShardReply {
-    /// Nothing more to say.
+    /// The command succeeded and has no result data.
     Done,
-    /// The suppression stands.
+    /// The opt-out is active.
     Suppressed {
-        /// Its id: that of an earlier request, if this one repeats it.
+        /// The opt-out's ID. For a duplicate request, this is the ID from the original.
         id: RequestId,
-        /// How many exemptions of the number it ended.
+        /// How many of the number's exemptions the opt-out revoked.
         #[serde(default)]
         exemptions_ended: u64,
     },
-    /// These suppressions stand.
+    /// All opt-outs in the batch are active.
     SuppressedMany {
         /// How many of them were new.
         added: u64,
-        /// Those that ended exemptions of their number, and how many.
+        /// The ID of each opt-out that revoked exemptions, and how many it revoked.
         #[serde(default)]
         exemptions_ended: Vec<(RequestId, u64)>,
     },
-    /// How many entries a release removed.
-    Released {
-        /// Entries removed.
+    /// Opt-outs were removed.
+    #[serde(rename = "Released")]
+    Unsuppressed {
+        /// The number of opt-outs removed.
         removed: u64,
     },
-    /// How many entries were verified.
+    /// Opt-outs were marked as verified.
     Verified {
-        /// Entries verified.
+        /// The number of opt-outs verified.
         entries: u64,
     },
-    /// The exemption stands.
+    /// The exemption is active.
     Granted {
-        /// Its id.
+        /// The exemption's ID.
         id: RequestId,
     },
-    /// How many exemptions were ended.
+    /// Exemptions were revoked.
     Revoked {
-        /// Exemptions ended.
+        /// The number of exemptions revoked.
         removed: u64,
     },
-    /// What became of each of several exemptions, in their order: the one that stands for it, or why there is none.
-    GrantedMany(Vec<Result<RequestId, ShardRefusal>>),
-    /// How many entries a sweep ended.
+    /// For each requested exemption, in order: the ID of the matching active exemption, or the rejection.
+    GrantedMany(Vec<Result<RequestId, ShardRejection>>),
+    /// Expired entries were removed.
     Swept {
-        /// Entries ended.
+        /// The number of entries removed.
         ended: u64,
-        /// Whether more are due.
+        /// Whether more expired entries remain.
         more: bool,
     },
-    /// How far a prune has come.
+    /// The progress of a prune.
     Pruned {
         /// Blocks deleted.
         deleted: u64,
-        /// The block to go on from; none at the end.
+        /// The block to resume from, or `None` if the prune is complete.
         next: Option<BlockId>,
-        /// Versions of which blocks are still stored, among those looked at.
+        /// The versions that still have blocks in the scanned range.
         holding: Vec<VersionId>,
     },
-    /// What a run changed against the parent version.
-    Staged(Changed),
-    /// The version is complete and resident here.
-    Sealed(Seal),
-    /// The entries are there.
+    /// The difference between the staged blocks and the parent version.
+    Staged(DiffCounts),
+    /// The version is complete and loaded in memory on this replica.
+    Sealed(SealSummary),
+    /// The backup's entries are stored.
     Restored {
-        /// How many of them were not there before.
+        /// How many of them did not already exist.
         new: u64,
     },
-    /// Not done; nothing changed.
-    Refused(ShardRefusal),
-    /// What each edit changed against the parent version, in their order.
-    Amended(Vec<Changed>),
-    /// The request is about what was said.
+    /// The command was rejected, and nothing changed.
+    Refused(ShardRejection),
+    /// For each edit, in order, its difference from the parent version.
+    Amended(Vec<DiffCounts>),
+    /// The request ID is bound to the given content hash.
     Claimed {
-        /// Whether nobody had said so before.
+        /// Whether this was the first claim of the ID.
         first: bool,
     },
-    /// What was erased, and what is left.
-    Erased(Erased),
+    /// Counts of the erased and the remaining data.
+    Erased(ErasureCounts),
 }
 
-/// Numbers that changed against the parent version.
+/// Counts of the phone numbers that differ between a version and its parent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Changed {
+pub struct DiffCounts {
     /// In this version, not in the parent.
     pub added: u64,
     /// In the parent, not in this version.
@@ -100,101 +101,105 @@ pub struct Changed {
     pub unchanged: u64,
 }
 
-/// What a sealed version holds in one shard.
+/// The checksum and size of a sealed version in one shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Seal {
+pub struct SealSummary {
     /// Wrapping sum of its blocks' checksums.
     pub checksum: u64,
-    /// Numbers in it.
+    /// The count of phone numbers.
     pub numbers: u64,
 }
 
-/// Why a shard refused a command.
+/// The reason that a shard rejected a command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-pub enum ShardRefusal {
-    /// A run for a version that is complete.
+pub enum ShardRejection {
+    /// Blocks were sent for a version that is already complete.
     #[error("this version is sealed and accepts no more data")]
     Sealed,
-    /// A version that was dropped.
+    /// The version was discarded.
     #[error("this version was discarded")]
     Dropped,
-    /// A run with blocks out of order, out of range, or of another shard.
+    /// The staged blocks are out of order, out of range, or belong to another shard.
     #[error("a run's blocks must be in order, within its range and in this shard")]
     BadRun,
-    /// A number whose block is of another shard.
+    /// The number's block belongs to another shard.
     #[error("this number belongs to another shard")]
     WrongShard,
-    /// A request id that named another request: recognising it as that one would leave this one undone.
+    /// The ID belongs to a different request. Treating this one as a retry would silently skip it.
     #[error("this request ID was already used for a different request; use a new ID for each request")]
     RequestReused,
-    /// A number with too many entries.
+    /// The number has too many entries.
     #[error("a number can have at most {0} entries in a registry")]
     TooManyEntries(u32),
-    /// A command with more entries than it may have, or with none.
+    /// The batch is empty or too large.
     #[error("a command must add 1 to {0} entries")]
     BadBatch(u32),
-    /// A version that another one in the making needs, or that is complete, cannot be dropped.
+    /// The version cannot be dropped, because it is complete or a version being staged depends on it.
     #[error("the version is still needed and cannot be dropped")]
-    Kept,
-    /// A request that was carried out once, and of which an entry was removed since: it does not stand any more.
+    #[serde(rename = "Kept")]
+    VersionInUse,
+    /// The request is a retry, but an entry that it added has since been removed.
     #[error(
         "this request was already applied, and its entry has since been removed; to add the number again, use a \
          new request ID"
     )]
-    Ended,
-    /// A text, the metadata, counters or a list of versions that are longer than they may be.
+    #[serde(rename = "Ended")]
+    EntryRemoved,
+    /// A field exceeds its size limit.
     #[error("a text field, the metadata, the counters or the version list is too long")]
     TooLarge,
-    /// What people said of an entry is no message that a shard can read.
+    /// The entry's details are not a valid Protobuf message.
     #[error("the details of an entry are malformed")]
     BadDetails,
-    /// A version that this shard was told to be made from others.
+    /// An earlier command gave this version different ancestors.
     #[error("this shard started the version from different parent versions")]
     OtherAncestry,
-    /// A version that is made from one that is not complete here.
+    /// The version's parent is not sealed on this shard.
     #[error("the parent version is incomplete on this shard")]
     NoParent,
-    /// An exemption that rests on what a person's request has ended.
+    /// The exemption is dated on or before the consumer's opt-out.
     #[error(
         "the consumer opted out, which ended earlier exemptions: the purchase, inquiry or consent must be dated \
          after {0}, which covers every time zone. If it did follow the opt-out, or the opt-out was a mistake, \
          force this exemption individually"
     )]
     OptedOut(Date),
-    /// An exemption that rests on no later day than that on which others of the number were revoked.
+    /// The exemption is dated on or before a revocation of the number's exemptions.
     #[error(
         "this number's exemptions were revoked: the purchase, inquiry or consent must be dated after {0}, which \
          covers every time zone. If it did follow the revocation, or the revocation was a mistake, force this \
          exemption individually"
     )]
     Revoked(Date),
-    /// An exemption of several that says less than the one that stands.
+    /// An exemption in a batch is older than the active one with the same source and basis.
     #[error("not applied: a newer exemption, dated {0}, already exists for this source and basis")]
-    Later(Date),
-    /// Nobody archives what waits here.
+    #[serde(rename = "Later")]
+    NewerExemption(Date),
+    /// The audit journal is not being archived.
     #[error("the audit journal is full: its records are waiting to be archived; see `dnc audit status`")]
     JournalFull,
-    /// A value of a cell that was made from an earlier one.
+    /// The compare-and-set on a coordination cell failed.
     #[error("another router changed the value concurrently")]
-    Overtaken,
-    /// An exemption that an earlier file of its source withdrew.
+    #[serde(rename = "Overtaken")]
+    ConcurrentChange,
+    /// A previously imported file from the same source withdrew this exemption.
     #[error(
         "not applied: a newer file withdrew this exemption, dated {0}. To restore it, use a later date, or force it"
     )]
     Withdrawn(Date),
 }
 
-// === impl Changed ===
+// === impl DiffCounts ===
 
-impl std::ops::AddAssign for Changed {
-    fn add_assign(&mut self, other: Changed) {
+impl std::ops::AddAssign for DiffCounts {
+    fn add_assign(&mut self, other: DiffCounts) {
         self.added += other.added;
         self.dropped += other.dropped;
         self.unchanged += other.unchanged;
     }
 }
 
-impl Diagnose for ShardRefusal {
+impl Diagnose for ShardRejection {
     fn reason(&self) -> Reason {
         match self {
             Self::Sealed => reason!("version_complete"),
@@ -204,15 +209,15 @@ impl Diagnose for ShardRefusal {
             }
             Self::RequestReused => reason!("request_id_reused"),
             Self::TooManyEntries(limit) => reason!("too_many_entries", limit),
-            Self::Kept => reason!("version_in_use"),
-            Self::Ended => reason!("entry_since_removed"),
+            Self::VersionInUse => reason!("version_in_use"),
+            Self::EntryRemoved => reason!("entry_since_removed"),
             Self::TooLarge => reason!("value_too_long"),
             Self::NoParent => reason!("version_incomplete"),
             Self::OptedOut(date) => reason!("exemption_before_opt_out", date = date.to_string()),
             Self::Revoked(date) => reason!("exemption_before_revocation", date = date.to_string()),
-            Self::Later(date) => reason!("exemption_superseded", date = date.to_string()),
+            Self::NewerExemption(date) => reason!("exemption_superseded", date = date.to_string()),
             Self::JournalFull => reason!("archive_behind"),
-            Self::Overtaken => reason!("concurrent_change"),
+            Self::ConcurrentChange => reason!("concurrent_change"),
             Self::Withdrawn(date) => reason!("exemption_withdrawn", date = date.to_string()),
         }
     }

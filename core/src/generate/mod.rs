@@ -1,24 +1,24 @@
-//! Numbers that are made up, for trials and measurements: from a seed, so that two processes that share nothing else agree on
-//! which numbers a list holds. Start at [`NationalList`].
+//! Synthetic phone number lists for trials and benchmarks. They are derived from a seed, so independent processes agree
+//! on a list's content. Start at [`NationalList`].
 //!
-//! Nothing here knows a number that is really on a list.
+//! This module uses no real list data.
 
 mod national;
 mod permutation;
 mod random;
 pub(crate) mod states;
 
-pub use self::national::{MAX_NUMBERS, NationalList, OutOfRange};
+pub use self::national::{ListSizeError, MAX_NUMBERS, NationalList};
 pub use self::permutation::Permutation;
 pub use self::random::{Random, mix};
 
-/// `NPA,7digits` and a line feed, of ten digits: a line of the national registry's files. Written by hand: formatting millions
-/// of lines takes longer than writing them.
+/// Formats a 10-digit number as a line of an FTC list file: `NPA,7digits` and a line feed. Avoids `format!`, which
+/// would take longer than writing the millions of lines.
 pub fn ftc_line(national: u64) -> [u8; 12] {
     let mut line = *b"000,0000000\n";
     let mut rest = national;
-    for at in (0..11).rev().filter(|at| *at != 3) {
-        line[at] = b'0' + (rest % 10) as u8;
+    for index in (0..11).rev().filter(|index| *index != 3) {
+        line[index] = b'0' + (rest % 10) as u8;
         rest /= 10;
     }
     line
@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_is_area_code_and_seven_digits() {
+    fn line_has_area_code_and_seven_digits() {
         assert_eq!(&ftc_line(2_015_550_100), b"201,5550100\n");
         assert_eq!(&ftc_line(3_052_000_007), b"305,2000007\n");
     }

@@ -1,67 +1,70 @@
-//! A list as the national registry's might be: its numbers lie where people live.
+//! A synthetic National DNC list, with numbers distributed by population.
 //!
-//! The scheme. An area code has its state's people, divided by the state's area codes, times a factor from a half to one and a
-//! half. Of its exchanges (200 to 999; neither those that end in 11 nor 555, which is nobody's) seven of eight are in use, few of
-//! them nearly full and many hardly taken. An area code and an exchange are a block; the list's numbers are shared out to the blocks by
-//! these weights. Within a block a permutation of its 10,000 lines, under a key of its own, says which are listed: those of the
-//! first ranks. So nothing is kept but a count for each block, and no number comes twice.
+//! An area code's weight is its state's population divided by the state's area code count, times a random factor from
+//! 0.5 to 1.5. Of its exchanges (200 to 999, except N11 and the fictional 555), 7 in 8 are in use, a few nearly full
+//! and many nearly empty. An area code and an exchange form a block of 10,000 lines, and the list's numbers are
+//! apportioned to blocks by weight.
+//!
+//! A block with `n` numbers lists the first `n` lines of its own keyed permutation. So only a count per block is
+//! stored, and no number appears twice.
 
 use super::permutation::Permutation;
 use super::random::{Random, mix};
 use super::states::STATES;
 use crate::number::PhoneNumber;
 
-/// The largest list: about four times the national registry.
+/// The maximum list size: about 4 times the national registry.
 pub const MAX_NUMBERS: u64 = 1_000_000_000;
 
-/// Lines of a block.
+/// The number of lines (last 4 digits) per block.
 const LINES: u64 = 10_000;
-/// Most listed numbers of a block: one line at least is not.
-const FULL: u64 = LINES - 1;
-/// Exchanges in use, of eight.
-const IN_USE: u64 = 7;
-/// A weight below 2^WEIGHT_BITS, multiplied and shifted down by as much, grows by one at most when its factor does.
+/// Every block keeps at least one unlisted line.
+const MAX_PER_BLOCK: u64 = LINES - 1;
+/// How many of every 8 exchanges are in use.
+const EIGHTHS_IN_USE: u64 = 7;
+/// The fixed-point shift. Weights are below 2^WEIGHT_BITS, so raising `factor` by 1 raises
+/// `(factor * weight) >> WEIGHT_BITS` by at most 1.
 const WEIGHT_BITS: u32 = 40;
 
-/// What is left to chance, each under a key of its own.
-const OF_AREA: u64 = 1;
-const OF_BLOCK: u64 = 2;
-const OF_LINES: u64 = 3;
-const OF_REST: u64 = 4;
-const OF_ORDER: u64 = 5;
+/// Domains for `derive_key`, so that each kind of random choice is independent.
+const AREA_DOMAIN: u64 = 1;
+const BLOCK_DOMAIN: u64 = 2;
+const LINES_DOMAIN: u64 = 3;
+const REMAINDER_DOMAIN: u64 = 4;
+const ORDER_DOMAIN: u64 = 5;
 
-/// A made-up list of numbers of the United States, all different; some megabytes, however long the list is.
+/// A synthetic list of distinct US numbers. It takes a few megabytes regardless of its length.
 #[derive(Clone, Debug)]
 pub struct NationalList {
     seed: u64,
-    /// Blocks that have numbers, ascending: area code and exchange.
+    /// The non-empty blocks (area code and exchange), in ascending order.
     blocks: Vec<u32>,
-    /// Place in the list of each block's first number, and the list's length at the end.
+    /// The list index of each block's first number, followed by the list's length.
     starts: Vec<u64>,
-    /// The list in an order that looks random.
+    /// The pseudorandom order of the whole list.
     order: Permutation,
 }
 
-/// A length that no list has.
+/// The requested list size is out of range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a list must have 1 to {MAX_NUMBERS} numbers")]
-pub struct OutOfRange;
+pub struct ListSizeError;
 
 // === impl NationalList ===
 
 impl NationalList {
-    /// The list of this seed and length. The same two make the same list everywhere.
-    pub fn new(seed: u64, numbers: u64) -> Result<Self, OutOfRange> {
+    /// Generates a list of `numbers` numbers. The same arguments produce the same list on every machine.
+    pub fn new(seed: u64, numbers: u64) -> Result<Self, ListSizeError> {
         if !(1..=MAX_NUMBERS).contains(&numbers) {
-            return Err(OutOfRange);
+            return Err(ListSizeError);
         }
         let weights = weights(seed);
-        let counts = share_out(seed, numbers, &weights);
+        let counts = apportion(seed, numbers, &weights);
         let mut list = Self {
             seed,
             blocks: Vec::new(),
             starts: Vec::new(),
-            order: Permutation::new(key(seed, OF_ORDER, 0), numbers),
+            order: Permutation::new(derive_key(seed, ORDER_DOMAIN, 0), numbers),
         };
         let mut start = 0;
         for ((block, _), count) in weights.iter().zip(counts).filter(|(_, count)| *count > 0) {
@@ -74,72 +77,72 @@ impl NationalList {
         Ok(list)
     }
 
-    /// How many numbers it has.
+    /// The length of the list.
     pub fn numbers(&self) -> u64 {
         self.starts.last().copied().unwrap_or(0)
     }
 
-    /// All of its numbers, ascending.
+    /// All numbers in ascending order.
     pub fn ascending(&self) -> impl Iterator<Item = PhoneNumber> + '_ {
-        self.blocks.iter().zip(self.starts.windows(2)).flat_map(|(block, ends)| {
-            let lines = self.lines(*block);
-            let mut listed: Vec<u64> = (0..ends[1] - ends[0]).map(|rank| lines.place(rank)).collect();
+        self.blocks.iter().zip(self.starts.windows(2)).flat_map(|(block, bounds)| {
+            let lines = self.line_permutation(*block);
+            let mut listed: Vec<u64> = (0..bounds[1] - bounds[0]).map(|rank| lines.permute(rank)).collect();
             listed.sort_unstable();
             listed.into_iter().map(|line| number(*block, line))
         })
     }
 
-    /// All of its numbers, in an order that looks random.
+    /// All numbers in pseudorandom order.
     pub fn shuffled(&self) -> impl Iterator<Item = PhoneNumber> + '_ {
-        (0..self.numbers()).map(|at| self.number(at))
+        (0..self.numbers()).map(|index| self.number(index))
     }
 
-    /// A number of the list, each as likely as the others.
-    pub fn hit(&self, random: &mut Random) -> PhoneNumber {
-        self.number(random.below(self.numbers()))
+    /// Picks a listed number uniformly at random.
+    pub fn hit(&self, rng: &mut Random) -> PhoneNumber {
+        self.number(rng.below(self.numbers()))
     }
 
-    /// A number that is not on it, from where its numbers are.
-    pub fn miss(&self, random: &mut Random) -> PhoneNumber {
-        let (at, _) = self.find(random.below(self.numbers()));
-        let listed = self.starts[at + 1] - self.starts[at];
-        let rank = listed + random.below(LINES - listed);
-        number(self.blocks[at], self.lines(self.blocks[at]).place(rank))
+    /// Picks an unlisted number, with the same distribution over blocks as the listed ones.
+    pub fn miss(&self, rng: &mut Random) -> PhoneNumber {
+        let (index, _) = self.locate(rng.below(self.numbers()));
+        let listed = self.starts[index + 1] - self.starts[index];
+        let rank = listed + rng.below(LINES - listed);
+        number(self.blocks[index], self.line_permutation(self.blocks[index]).permute(rank))
     }
 
-    /// The number at a place of the random order.
-    fn number(&self, at: u64) -> PhoneNumber {
-        let (block, rank) = self.find(self.order.place(at));
-        number(self.blocks[block], self.lines(self.blocks[block]).place(rank))
+    /// The number at `index` in the shuffled order.
+    fn number(&self, index: u64) -> PhoneNumber {
+        let (block, rank) = self.locate(self.order.permute(index));
+        number(self.blocks[block], self.line_permutation(self.blocks[block]).permute(rank))
     }
 
-    /// The block of a place in the list, by its position, and the rank within it.
-    fn find(&self, place: u64) -> (usize, u64) {
-        let at = self.starts.partition_point(|start| *start <= place) - 1;
-        (at, place - self.starts[at])
+    /// Maps a list index to an index into `blocks` and the rank within that block.
+    fn locate(&self, list_index: u64) -> (usize, u64) {
+        let index = self.starts.partition_point(|start| *start <= list_index) - 1;
+        (index, list_index - self.starts[index])
     }
 
-    fn lines(&self, block: u32) -> Permutation {
-        Permutation::new(key(self.seed, OF_LINES, block.into()), LINES)
+    fn line_permutation(&self, block: u32) -> Permutation {
+        Permutation::new(derive_key(self.seed, LINES_DOMAIN, block.into()), LINES)
     }
 }
 
-fn key(seed: u64, of: u64, what: u64) -> u64 {
-    mix(seed ^ mix(of << 32 | what))
+fn derive_key(seed: u64, domain: u64, value: u64) -> u64 {
+    mix(seed ^ mix(domain << 32 | value))
 }
 
-/// `block` is an area code and an exchange that can be dialled.
+/// `block` must be a dialable area code and exchange.
 fn number(block: u32, line: u64) -> PhoneNumber {
     PhoneNumber::from_national(u64::from(block) * LINES + line, 1).expect("ten digits")
 }
 
-/// Blocks in use, ascending, and what part each has of a list.
+/// The blocks in use, in ascending order, each with its weight.
 fn weights(seed: u64) -> Vec<(u32, u64)> {
     let mut areas: Vec<(u16, u64)> = Vec::new();
     for state in &STATES {
         for area in state.areas {
-            let factor = 512 + (key(seed, OF_AREA, u64::from(*area)) >> 54);
-            areas.push((*area, state.people * factor / state.areas.len() as u64));
+            let factor = 512 + (derive_key(seed, AREA_DOMAIN, u64::from(*area)) >> 54);
+            areas.push((*area, state.population * factor / state.areas.len() as u64));
         }
     }
     areas.sort_unstable();
@@ -147,37 +150,39 @@ fn weights(seed: u64) -> Vec<(u32, u64)> {
         |area: u16| (200..1_000).filter(|ex| ex % 100 != 11 && *ex != 555).map(move |ex| u32::from(area) * 1_000 + ex);
     areas
         .into_iter()
-        .flat_map(|(area, people)| exchanges(area).map(move |block| (block, people)))
-        .filter_map(|(block, people)| {
-            let drawn = key(seed, OF_BLOCK, block.into());
-            // The square of an even distribution: most are small. Below 2^17, and people below 2^23.
-            let taken = (drawn >> 48).pow(2) >> 16;
-            (drawn & 7 < IN_USE).then_some((block, people * (taken + 1)))
+        .flat_map(|(area, population)| exchanges(area).map(move |block| (block, population)))
+        .filter_map(|(block, population)| {
+            let hash = derive_key(seed, BLOCK_DOMAIN, block.into());
+            // Squaring a uniform value makes most results small. `occupancy` is below 2^17, and `population` is below
+            // 2^23.
+            let occupancy = (hash >> 48).pow(2) >> 16;
+            (hash & 7 < EIGHTHS_IN_USE).then_some((block, population * (occupancy + 1)))
         })
         .collect()
 }
 
-/// Shares so many numbers out by weight, no block more than full: all by one factor, rounded down, and what is left one by one.
-fn share_out(seed: u64, numbers: u64, weights: &[(u32, u64)]) -> Vec<u64> {
-    let by = |factor: u64, weight: u64| {
+/// Apportions `numbers` to blocks by weight, up to `MAX_PER_BLOCK` each. Scales all weights by one factor, rounds down,
+/// and distributes the remainder one number at a time.
+fn apportion(seed: u64, numbers: u64, weights: &[(u32, u64)]) -> Vec<u64> {
+    let scale = |factor: u64, weight: u64| {
         let share = (u128::from(factor) * u128::from(weight)) >> WEIGHT_BITS;
-        u64::try_from(share).map_or(FULL, |share| share.min(FULL))
+        u64::try_from(share).map_or(MAX_PER_BLOCK, |share| share.min(MAX_PER_BLOCK))
     };
-    let total = |factor: u64| weights.iter().map(|(_, weight)| by(factor, *weight)).sum::<u64>();
-    // The largest factor that does not give out too many.
+    let total = |factor: u64| weights.iter().map(|(_, weight)| scale(factor, *weight)).sum::<u64>();
+    // Binary search for the largest factor whose total does not exceed `numbers`.
     let (mut low, mut high) = (0, 1 << 60);
     while high - low > 1 {
         let middle = low + (high - low) / 2;
         if total(middle) <= numbers { low = middle } else { high = middle }
     }
-    let mut counts: Vec<u64> = weights.iter().map(|(_, weight)| by(low, *weight)).collect();
-    let mut rest = numbers - counts.iter().sum::<u64>();
-    let turns = Permutation::new(key(seed, OF_REST, 0), weights.len() as u64);
-    // One round is enough: the next factor would have given each block one more at most.
-    for at in (0..weights.len() as u64).map(|rank| turns.place(rank) as usize) {
-        if rest > 0 && counts[at] < FULL {
-            counts[at] += 1;
-            rest -= 1;
+    let mut counts: Vec<u64> = weights.iter().map(|(_, weight)| scale(low, *weight)).collect();
+    let mut remainder = numbers - counts.iter().sum::<u64>();
+    let order = Permutation::new(derive_key(seed, REMAINDER_DOMAIN, 0), weights.len() as u64);
+    // One pass is enough: the next higher factor would add at most 1 to each block.
+    for index in (0..weights.len() as u64).map(|rank| order.permute(rank) as usize) {
+        if remainder > 0 && counts[index] < MAX_PER_BLOCK {
+            counts[index] += 1;
+            remainder -= 1;
         }
     }
     counts
@@ -190,7 +195,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_list_has_exactly_as_many_numbers_as_were_asked_for_and_none_twice() {
+    fn list_has_requested_size_without_duplicates() {
         for numbers in [1, 2, 999, 300_000] {
             let list = NationalList::new(7, numbers).expect("in range");
             let ascending: Vec<PhoneNumber> = list.ascending().collect();
@@ -202,22 +207,22 @@ mod tests {
     }
 
     #[test]
-    fn the_largest_lists_are_shared_out_to_the_last_number() {
+    fn largest_lists_are_apportioned_exactly() {
         for numbers in [258_500_000, MAX_NUMBERS] {
             let list = NationalList::new(1, numbers).expect("in range");
             assert_eq!(list.numbers(), numbers);
-            assert!(list.starts.windows(2).all(|ends| (1..=FULL).contains(&(ends[1] - ends[0]))));
-            // What comes first and last in the random order is on the list, and can be dialled.
-            for at in [0, numbers / 2, numbers - 1] {
-                PhoneNumber::parse(&list.number(at).to_string()).expect("a number");
+            assert!(list.starts.windows(2).all(|bounds| (1..=MAX_PER_BLOCK).contains(&(bounds[1] - bounds[0]))));
+            // The first, middle and last numbers of the shuffled order exist and are dialable.
+            for index in [0, numbers / 2, numbers - 1] {
+                PhoneNumber::parse(&list.number(index).to_string()).expect("a number");
             }
         }
-        assert_eq!(NationalList::new(1, 0).err(), Some(OutOfRange));
-        assert_eq!(NationalList::new(1, MAX_NUMBERS + 1).err(), Some(OutOfRange));
+        assert_eq!(NationalList::new(1, 0).err(), Some(ListSizeError));
+        assert_eq!(NationalList::new(1, MAX_NUMBERS + 1).err(), Some(ListSizeError));
     }
 
     #[test]
-    fn every_number_can_be_dialled_and_none_is_fictitious() {
+    fn numbers_are_dialable_and_avoid_555() {
         let list = NationalList::new(3, 200_000).expect("in range");
         for number in list.ascending() {
             assert_eq!(PhoneNumber::parse(&number.to_string()), Ok(number));
@@ -226,10 +231,10 @@ mod tests {
     }
 
     #[test]
-    fn the_seed_decides_all() {
-        let first = |seed| NationalList::new(seed, 1_000).expect("in range").shuffled().collect::<Vec<_>>();
-        assert_eq!(first(1), first(1));
-        assert_ne!(first(1), first(2));
+    fn seed_determines_list() {
+        let generate = |seed| NationalList::new(seed, 1_000).expect("in range").shuffled().collect::<Vec<_>>();
+        assert_eq!(generate(1), generate(1));
+        assert_ne!(generate(1), generate(2));
     }
 
     #[test]
@@ -237,30 +242,30 @@ mod tests {
         for numbers in [5, 100_000] {
             let list = NationalList::new(7, numbers).expect("in range");
             let listed: HashSet<PhoneNumber> = list.ascending().collect();
-            let mut random = Random::new(1);
+            let mut rng = Random::new(1);
             for _ in 0..2_000 {
-                assert!(listed.contains(&list.hit(&mut random)));
-                assert!(!listed.contains(&list.miss(&mut random)));
+                assert!(listed.contains(&list.hit(&mut rng)));
+                assert!(!listed.contains(&list.miss(&mut rng)));
             }
         }
     }
 
     #[test]
-    fn numbers_lie_where_people_live() {
+    fn distribution_follows_population() {
         let list = NationalList::new(1, 2_000_000).expect("in range");
         let mut by_area: BTreeMap<u64, u64> = BTreeMap::new();
         list.ascending().for_each(|number| *by_area.entry(number.block().0 / 1_000 - 1_000).or_default() += 1);
         assert_eq!(by_area.len(), STATES.iter().map(|state| state.areas.len()).sum::<usize>());
-        let people: u64 = STATES.iter().map(|state| state.people).sum();
+        let population: u64 = STATES.iter().map(|state| state.population).sum();
         for state in &STATES {
             let numbers: u64 = state.areas.iter().map(|area| by_area[&u64::from(*area)]).sum();
-            let fair = 2_000_000 * state.people / people;
-            assert!((fair / 3..fair * 2).contains(&numbers), "{numbers} where {fair} would be fair");
+            let expected = 2_000_000 * state.population / population;
+            assert!((expected / 3..expected * 2).contains(&numbers), "got {numbers}, expected about {expected}");
         }
     }
 
     #[test]
-    fn the_scheme_does_not_change() {
+    fn output_is_stable() {
         let list = NationalList::new(1, 1_000_000).expect("in range");
         let first: Vec<u64> = list.shuffled().take(3).map(PhoneNumber::to_u64).collect();
         let lowest: Vec<u64> = list.ascending().take(3).map(PhoneNumber::to_u64).collect();

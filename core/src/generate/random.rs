@@ -1,4 +1,5 @@
-//! SplitMix64 (Steele, Lea, Flood 2014): small, fast, and the same everywhere, so that a run can be repeated from its seed.
+//! The SplitMix64 generator (Steele, Lea, Flood 2014). It is small, fast and portable, so a run can be reproduced from
+//! its seed.
 
 /// A stream of pseudo-random values.
 #[derive(Clone, Debug)]
@@ -6,7 +7,7 @@ pub struct Random(u64);
 
 const STEP: u64 = 0x9E37_79B9_7F4A_7C15;
 
-/// SplitMix64's finaliser: a bijection of `u64` that mixes all bits.
+/// SplitMix64's finalizer: a bijection of `u64` that mixes all bits.
 pub fn mix(value: u64) -> u64 {
     let value = (value ^ value >> 30).wrapping_mul(0xBF58_476D_1CE4_E5B9);
     let value = (value ^ value >> 27).wrapping_mul(0x94D0_49BB_1331_11EB);
@@ -14,18 +15,18 @@ pub fn mix(value: u64) -> u64 {
 }
 
 impl Random {
-    /// The stream of this seed.
+    /// Creates a generator from a seed.
     pub fn new(seed: u64) -> Self {
         Self(seed)
     }
 
-    /// The stream of one worker of many.
+    /// Derives a separate stream for one of several workers that share a seed.
     pub fn for_worker(seed: u64, worker: u64) -> Self {
         Self(mix(seed ^ mix(worker.wrapping_add(1))))
     }
 
     /// The next value.
-    #[allow(clippy::should_implement_trait, reason = "it never ends")]
+    #[allow(clippy::should_implement_trait, reason = "the stream is infinite, so this returns no Option")]
     pub fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(STEP);
         mix(self.0)
@@ -36,9 +37,9 @@ impl Random {
         ((u128::from(self.next()) * u128::from(limit)) >> 64) as u64
     }
 
-    /// Whether an event of this probability happens.
+    /// Returns `true` with the given probability.
     pub fn chance(&mut self, probability: f64) -> bool {
-        // 53 bits, as many as an f64 holds exactly.
+        // Use 53 bits, the most that an `f64` represents exactly.
         ((self.next() >> 11) as f64) < probability * (1_u64 << 53) as f64
     }
 }
@@ -48,20 +49,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_is_splitmix64() {
+    fn matches_splitmix64_reference() {
         // The first values of seed 1234567, as published with the reference implementation.
-        let mut random = Random::new(1_234_567);
-        let first: Vec<u64> = (0..3).map(|_| random.next()).collect();
+        let mut rng = Random::new(1_234_567);
+        let first: Vec<u64> = (0..3).map(|_| rng.next()).collect();
         assert_eq!(first, [6_457_827_717_110_365_317, 3_203_168_211_198_807_973, 9_817_491_932_198_370_423]);
     }
 
     #[test]
-    fn chances_come_as_often_as_they_should() {
-        let mut random = Random::new(1);
-        let often = (0..100_000).filter(|_| random.chance(0.25)).count();
-        assert!((24_000..26_000).contains(&often), "{often}");
-        assert!((0..1_000).all(|_| random.chance(1.0)));
-        assert!(!(0..1_000).any(|_| random.chance(0.0)));
-        assert!((0..1_000).all(|_| random.below(10) < 10));
+    fn chance_matches_probability() {
+        let mut rng = Random::new(1);
+        let hits = (0..100_000).filter(|_| rng.chance(0.25)).count();
+        assert!((24_000..26_000).contains(&hits), "{hits}");
+        assert!((0..1_000).all(|_| rng.chance(1.0)));
+        assert!(!(0..1_000).any(|_| rng.chance(0.0)));
+        assert!((0..1_000).all(|_| rng.below(10) < 10));
     }
 }

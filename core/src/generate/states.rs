@@ -1,18 +1,18 @@
-//! The area codes of the United States, by state, with the people who live there.
+//! The population and area codes of each US state.
 
-/// A state: its people (census of 2020, thousands) and the area codes in service for them.
+/// A state's population and area codes.
 pub struct State {
-    /// Thousands of people.
-    pub people: u64,
-    /// Its area codes.
+    /// The population in thousands, from the 2020 census.
+    pub population: u64,
+    /// The area codes in service.
     pub areas: &'static [u16],
 }
 
-const fn state(people: u64, areas: &'static [u16]) -> State {
-    State { people, areas }
+const fn state(population: u64, areas: &'static [u16]) -> State {
+    State { population, areas }
 }
 
-/// The states in the order of their names, with the District of Columbia.
+/// The states and the District of Columbia, in alphabetical order.
 pub const STATES: [State; 51] = [
     state(5_024, &[205, 251, 256, 334, 659, 938]),
     state(733, &[907]),

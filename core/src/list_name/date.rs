@@ -8,7 +8,7 @@ use regex::bytes::{Captures, Regex, RegexBuilder};
 const MONTHS: [&str; 12] = ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
 
 /// `Y` is a year, `M` a month's name, and `_` a separator. `swap` marks a month and day that may be in the other order.
-const DAYS: [&str; 7] = [
+const DAY_FORMATS: [&str; 7] = [
     r"Y_(?<m>\d\d?)_(?<d>\d\d?)",
     r"Y(?<m>\d\d)(?<d>\d\d)(?:\d{4}|\d{6})?",
     r"(?<m>\d\d?)_(?<d>\d\d?)_Y(?<swap>)",
@@ -18,14 +18,15 @@ const DAYS: [&str; 7] = [
     r"Y_?M_?(?<d>\d\d?)",
 ];
 /// Dates with a two-digit year. They look like times and versions too, so they count only in a name without a full year.
-const SHORT_DAYS: [&str; 2] = [r"(?<m>\d\d?)\x2D(?<d>\d\d?)\x2D(?<y>[23]\d)(?<swap>)", r"(?<d>\d\d?)_?M_?(?<y>[23]\d)"];
+const SHORT_DAY_FORMATS: [&str; 2] =
+    [r"(?<m>\d\d?)\x2D(?<d>\d\d?)\x2D(?<y>[23]\d)(?<swap>)", r"(?<d>\d\d?)_?M_?(?<y>[23]\d)"];
 /// Months, and quarters (`q`).
-const PERIODS: [&str; 6] =
+const PERIOD_FORMATS: [&str; 6] =
     [r"Y_(?<m>\d\d)", r"Y(?<m>\d\d)", r"(?<m>\d\d)_Y", r"M_?Y", r"Q(?<q>[1-4])_?Y", r"Y_?Q(?<q>[1-4])"];
 
-static DAY_PATTERNS: LazyLock<[Regex; 7]> = LazyLock::new(|| DAYS.map(compile));
-static SHORT_DAY_PATTERNS: LazyLock<[Regex; 2]> = LazyLock::new(|| SHORT_DAYS.map(compile));
-static PERIOD_PATTERNS: LazyLock<[Regex; 6]> = LazyLock::new(|| PERIODS.map(compile));
+static DAY_PATTERNS: LazyLock<[Regex; 7]> = LazyLock::new(|| DAY_FORMATS.map(compile));
+static SHORT_DAY_PATTERNS: LazyLock<[Regex; 2]> = LazyLock::new(|| SHORT_DAY_FORMATS.map(compile));
+static PERIOD_PATTERNS: LazyLock<[Regex; 6]> = LazyLock::new(|| PERIOD_FORMATS.map(compile));
 
 /// The date in a name such as `litigators-2025-11-09.csv` or `TX_11092025.zip`.
 ///
@@ -39,38 +40,38 @@ pub fn date_in_name(name: &str, today: Date) -> Option<Date> {
 
 /// The first and last day of the month or quarter in a name such as `litigators-2025-11.csv` or `TX_Q3_2025.zip`.
 pub fn period_in_name(name: &str) -> Option<(Date, Date)> {
-    let period = |found: Captures<'_>| {
-        let first = date(&found, Date::MAX)?;
-        let last_month = first.month() + if found.name("q").is_some() { 2 } else { 0 };
+    let period = |captures: Captures<'_>| {
+        let first = date(&captures, Date::MAX)?;
+        let last_month = first.month() + if captures.name("q").is_some() { 2 } else { 0 };
         Some((first, Date::new(first.year(), last_month, 1).ok()?.last_of_month()))
     };
-    let name = super::base(name).as_bytes();
+    let name = super::base_name(name).as_bytes();
     PERIOD_PATTERNS.iter().flat_map(|pattern| pattern.captures_iter(name)).filter_map(period).min()
 }
 
 fn compile(pattern: &str) -> Regex {
     let month = "(?<m>jan(?:uary)?|feb(?:ruary)?|mar(?:ch)?|apr(?:il)?|may|june?|july?|aug(?:ust)?|sep(?:t|tember)?|oct(?:ober)?|nov(?:ember)?|dec(?:ember)?)";
     let pattern = pattern.replace('_', "[-_. ]").replace('Y', r"(?<y>20\d\d)").replace('M', month);
-    let whole = format!(r"(?:^|\D){pattern}(?:\D|$)");
-    RegexBuilder::new(&whole).unicode(false).case_insensitive(true).build().expect("a valid constant")
+    let delimited = format!(r"(?:^|\D){pattern}(?:\D|$)");
+    RegexBuilder::new(&delimited).unicode(false).case_insensitive(true).build().expect("a valid constant")
 }
 
 fn oldest(patterns: &[Regex], name: &str, today: Date) -> Option<Date> {
-    let name = super::base(name).as_bytes();
-    patterns.iter().flat_map(|pattern| pattern.captures_iter(name)).filter_map(|found| date(&found, today)).min()
+    let name = super::base_name(name).as_bytes();
+    patterns.iter().flat_map(|pattern| pattern.captures_iter(name)).filter_map(|captures| date(&captures, today)).min()
 }
 
-fn date(found: &Captures<'_>, today: Date) -> Option<Date> {
-    let text = |group| std::str::from_utf8(found.name(group)?.as_bytes()).ok();
+fn date(captures: &Captures<'_>, today: Date) -> Option<Date> {
+    let text = |group| std::str::from_utf8(captures.name(group)?.as_bytes()).ok();
     let year = 2_000 + text("y")?.parse::<i16>().ok()? % 100;
     if let Some(quarter) = text("q") {
         return Date::new(year, quarter.parse::<i8>().ok()? * 3 - 2, 1).ok();
     }
     let month = text("m")?;
-    let named =
+    let month_by_name =
         || MONTHS.iter().zip(1..).find(|(name, _)| month.to_lowercase().starts_with(**name)).map(|(_, month)| month);
-    let (month, day) = (month.parse().ok().or_else(named)?, text("d").unwrap_or("1").parse().ok()?);
-    let swapped = found.name("swap").and_then(|_| Date::new(year, day, month).ok());
+    let (month, day) = (month.parse().ok().or_else(month_by_name)?, text("d").unwrap_or("1").parse().ok()?);
+    let swapped = captures.name("swap").and_then(|_| Date::new(year, day, month).ok());
     match Date::new(year, month, day).ok() {
         Some(date) if date <= today => Some(date),
         later => [later, swapped].into_iter().flatten().min(),
@@ -86,7 +87,7 @@ mod tests {
     const TODAY: Date = date(2026, 3, 20);
 
     #[test]
-    fn a_date_is_found_in_the_usual_spellings() {
+    fn finds_dates_in_common_formats() {
         for name in [
             "suers-2025-10-07.csv",
             "in/2026-01-01/suers_2025_10_7 (1).xlsx",
@@ -109,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn other_digits_are_no_date() {
+    fn other_digits_are_not_dates() {
         for name in [
             "list.csv",
             "2015550100.txt",

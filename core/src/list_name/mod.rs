@@ -1,4 +1,4 @@
-//! What a list says about itself, above all by its file's name.
+//! Extracts a list's declared area codes and date from its file name.
 
 mod date;
 mod pattern;
@@ -9,92 +9,92 @@ use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
 pub use self::date::{date_in_name, period_in_name};
-pub use self::pattern::{BadNamePattern, NamePattern};
+pub use self::pattern::{NamePattern, NamePatternError};
 use crate::area::Area;
 
-/// What a list declares that it covers, and as of when. Never inferred from the numbers in it.
+/// The coverage and date that a list declares. They are never inferred from its numbers.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Declared {
-    /// The areas that the list is for; none if it does not say.
+pub struct ListMetadata {
+    /// The areas that the list covers. Empty if not declared.
     pub areas: BTreeSet<Area>,
-    /// The list's own date.
+    /// The date of the list, if declared.
     pub list_date: Option<Date>,
 }
 
-/// Reads the name that the national registry gives its files: `<year-month-day>_<area code>_<id>.txt`, or `.txt.zip`.
-/// Another name declares nothing. Folders in front of the name do not count.
-pub fn declared_by_name(name: &str) -> Declared {
-    parse(base(name)).unwrap_or_default()
+/// Parses an FTC file name: `<year-month-day>_<area code>_<id>.txt` or `.txt.zip`. Any other name yields empty
+/// metadata. Leading directories are ignored.
+pub fn parse_ftc_name(name: &str) -> ListMetadata {
+    parse(base_name(name)).unwrap_or_default()
 }
 
-/// A file's name without the folders in front of it.
-fn base(name: &str) -> &str {
+/// Strips leading directories from a Unix or Windows path.
+fn base_name(name: &str) -> &str {
     name.rsplit(['/', '\\']).next().unwrap_or(name)
 }
 
-fn parse(base: &str) -> Option<Declared> {
-    let mut parts = base.splitn(3, '_');
+fn parse(name: &str) -> Option<ListMetadata> {
+    let mut parts = name.splitn(3, '_');
     let (date, area_code, id) = (parts.next()?, parts.next()?, parts.next()?);
-    let usual_code = matches!(area_code.as_bytes(), [b'2'..=b'9', b'0'..=b'9', b'0'..=b'9']);
-    if id.is_empty() || !usual_code {
+    let is_valid_code = matches!(area_code.as_bytes(), [b'2'..=b'9', b'0'..=b'9', b'0'..=b'9']);
+    if id.is_empty() || !is_valid_code {
         return None;
     }
     let area: Area = area_code.parse().ok()?;
-    Some(Declared { areas: BTreeSet::from([area]), list_date: Some(parse_date(date)?) })
+    Some(ListMetadata { areas: BTreeSet::from([area]), list_date: Some(parse_date(date)?) })
 }
 
-/// Year, month and day, padded or not.
+/// Parses `year-month-day`, with or without zero padding.
 fn parse_date(text: &str) -> Option<Date> {
     let mut parts = text.split('-');
     let (year, month, day) = (parts.next()?, parts.next()?, parts.next()?);
-    let digits = |part: &str, longest| part.len() <= longest && part.bytes().all(|byte| byte.is_ascii_digit());
-    if parts.next().is_some() || year.len() != 4 || !digits(year, 4) || !digits(month, 2) || !digits(day, 2) {
+    let is_digits = |part: &str, max_len| part.len() <= max_len && part.bytes().all(|byte| byte.is_ascii_digit());
+    if parts.next().is_some() || year.len() != 4 || !is_digits(year, 4) || !is_digits(month, 2) || !is_digits(day, 2) {
         return None;
     }
     Date::new(year.parse().ok()?, month.parse().ok()?, day.parse().ok()?).ok()
 }
 
-/// A text as it may be shown: no control characters, not endless.
+/// Makes text safe to display by truncating it and replacing control characters.
 pub fn printable(text: &str, max_chars: usize) -> String {
     text.chars().take(max_chars).map(|c| if c.is_control() { '?' } else { c }).collect()
 }
 
-/// What a file declares by its name: by the registry's pattern if one matches, or else by the FTC's naming.
-pub fn declared_by(names: Option<&NamePattern>, name: &str) -> Declared {
-    names.and_then(|names| names.read(name)).unwrap_or_else(|| declared_by_name(name))
+/// Parses a file name with the registry's pattern if it matches, and otherwise as an FTC file name.
+pub fn parse_list_name(pattern: Option<&NamePattern>, name: &str) -> ListMetadata {
+    pattern.and_then(|pattern| pattern.extract(name)).unwrap_or_else(|| parse_ftc_name(name))
 }
 
-// === impl Declared ===
+// === impl ListMetadata ===
 
-impl Declared {
+impl ListMetadata {
     /// Whether nothing is declared.
     pub fn is_empty(&self) -> bool {
         self.areas.is_empty() && self.list_date.is_none()
     }
 
-    /// What a file declares that lies in an archive which declares `outer`: its own areas, if the archive's agree, and
-    /// the older date, for a list must never look fresher than it is. `None` if the areas conflict.
-    pub fn within(mut self, outer: &Self) -> Option<Self> {
+    /// Combines a file's metadata with that of the archive that contains it. Missing values are inherited, and the
+    /// older date wins, because a list must never look fresher than it is. Returns `None` if the areas conflict.
+    pub fn merge_with_archive(mut self, archive: &Self) -> Option<Self> {
         if self.areas.is_empty() {
-            self.areas.clone_from(&outer.areas);
-        } else if !outer.areas.is_empty() && self.areas != outer.areas {
+            self.areas.clone_from(&archive.areas);
+        } else if !archive.areas.is_empty() && self.areas != archive.areas {
             return None;
         }
-        self.list_date = match (self.list_date, outer.list_date) {
-            (Some(own), Some(outer)) => Some(own.min(outer)),
-            (own, outer) => own.or(outer),
+        self.list_date = match (self.list_date, archive.list_date) {
+            (Some(own), Some(archive)) => Some(own.min(archive)),
+            (own, archive) => own.or(archive),
         };
         Some(self)
     }
 
-    /// What several files declare together. The date is that of the oldest, and unknown if any of theirs is.
-    pub fn of_all<'a>(files: impl Iterator<Item = &'a Self>) -> Self {
+    /// Merges the metadata of several files. The date is the oldest one, or `None` if any file has no date.
+    pub fn merge_all<'a>(files: impl Iterator<Item = &'a Self>) -> Self {
         files
             .cloned()
-            .reduce(|mut all, file| {
-                all.areas.extend(file.areas);
-                all.list_date = all.list_date.zip(file.list_date).map(|(one, other)| one.min(other));
-                all
+            .reduce(|mut merged, file| {
+                merged.areas.extend(file.areas);
+                merged.list_date = merged.list_date.zip(file.list_date).map(|(a, b)| a.min(b));
+                merged
             })
             .unwrap_or_default()
     }
@@ -106,19 +106,19 @@ mod tests {
 
     use super::*;
 
-    fn declared(area: &str, list_date: Date) -> Declared {
-        Declared { areas: BTreeSet::from([area.parse().unwrap()]), list_date: Some(list_date) }
+    fn metadata(area: &str, list_date: Date) -> ListMetadata {
+        ListMetadata { areas: BTreeSet::from([area.parse().unwrap()]), list_date: Some(list_date) }
     }
 
     #[test]
-    fn the_registrys_names_declare_area_and_date() {
+    fn ftc_names_declare_area_and_date() {
         for name in [
             "2026-9-9_818_abc.txt.zip",
             "2026-09-09_818_1B4E28BA-2FA1-4D3B-A3F5-EF19B5A7633B.txt",
             "lists/2026-9-9_818_abc.txt",
             "C:\\lists\\2026-9-9_818_abc (1).zip",
         ] {
-            assert_eq!(declared_by_name(name), declared("818", date(2026, 9, 9)), "{name}");
+            assert_eq!(parse_ftc_name(name), metadata("818", date(2026, 9, 9)), "{name}");
         }
     }
 
@@ -138,32 +138,32 @@ mod tests {
             "2026-9-9_US_abc.txt",
             "2026-9-9_818_abc/list.txt",
         ] {
-            assert_eq!(declared_by_name(name), Declared::default(), "{name}");
+            assert_eq!(parse_ftc_name(name), ListMetadata::default(), "{name}");
         }
     }
 
     #[test]
-    fn a_file_takes_from_its_archive_what_it_does_not_say_itself() {
-        let archive = declared("818", date(2026, 9, 9));
-        assert_eq!(Declared::default().within(&archive).unwrap(), archive);
-        let newer = declared("818", date(2026, 9, 10));
-        assert_eq!(newer.clone().within(&archive).unwrap(), archive);
-        assert_eq!(newer.clone().within(&Declared::default()).unwrap(), newer);
-        let other = declared("201", date(2026, 9, 9));
-        assert_eq!(other.within(&archive), None);
+    fn file_inherits_metadata_from_archive() {
+        let archive = metadata("818", date(2026, 9, 9));
+        assert_eq!(ListMetadata::default().merge_with_archive(&archive).unwrap(), archive);
+        let newer = metadata("818", date(2026, 9, 10));
+        assert_eq!(newer.clone().merge_with_archive(&archive).unwrap(), archive);
+        assert_eq!(newer.clone().merge_with_archive(&ListMetadata::default()).unwrap(), newer);
+        let other = metadata("201", date(2026, 9, 9));
+        assert_eq!(other.merge_with_archive(&archive), None);
     }
 
     #[test]
-    fn several_files_are_as_old_as_the_oldest() {
-        let (one, two) = (declared("818", date(2026, 9, 9)), declared("201", date(2026, 8, 9)));
-        let all = Declared::of_all([&one, &two].into_iter());
-        assert_eq!((all.areas.len(), all.list_date), (2, Some(date(2026, 8, 9))));
-        let undated = Declared { list_date: None, ..one };
-        assert_eq!(Declared::of_all([&undated, &two].into_iter()).list_date, None);
+    fn merge_uses_oldest_date() {
+        let (newer, older) = (metadata("818", date(2026, 9, 9)), metadata("201", date(2026, 8, 9)));
+        let merged = ListMetadata::merge_all([&newer, &older].into_iter());
+        assert_eq!((merged.areas.len(), merged.list_date), (2, Some(date(2026, 8, 9))));
+        let undated = ListMetadata { list_date: None, ..newer };
+        assert_eq!(ListMetadata::merge_all([&undated, &older].into_iter()).list_date, None);
     }
 
     #[test]
-    fn names_in_reports_are_harmless() {
+    fn printable_sanitizes_and_truncates() {
         assert_eq!(printable("a\u{1b}[31m\nb", 200), "a?[31m?b");
         assert_eq!(printable(&"x".repeat(1_000), 200).len(), 200);
     }

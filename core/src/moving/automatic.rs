@@ -7,34 +7,40 @@ use crate::catalog::moves::MAX_MOVES;
 use crate::catalog::{Catalog, Move};
 use crate::ids::NodeId;
 
-/// How long nothing is moved after an operator has canceled a plan.
-const PAUSE_MS: u64 = 3_600_000;
+/// How long automatic moves are paused after an operator cancels a plan.
+const CANCEL_PAUSE_MS: u64 = 3_600_000;
 
-/// The next plan and its reason, if one is needed. `steady` are the nodes that have been up and writable for a while. Replicas move
-/// only between those, and only if all replicas of their shard are on them.
-pub fn next(catalog: &Catalog, steady: &BTreeSet<NodeId>, rebalances: bool, now_ms: u64) -> Option<(Goal, Vec<Move>)> {
-    let is_paused = catalog.moves.past.last().is_some_and(|last| last.dropped > 0 && now_ms < last.ended_ms + PAUSE_MS);
+/// Returns the goal and moves of the next plan, if one is needed. `stable` are the nodes that have been up and writable
+/// for a while. A replica moves only between stable nodes, and only if all replicas of its shard are on stable nodes.
+pub fn next_plan(
+    catalog: &Catalog,
+    stable: &BTreeSet<NodeId>,
+    auto_rebalance: bool,
+    now_ms: u64,
+) -> Option<(Goal, Vec<Move>)> {
+    let is_paused =
+        catalog.moves.past.last().is_some_and(|last| last.dropped > 0 && now_ms < last.ended_ms + CANCEL_PAUSE_MS);
     let is_recovering = !catalog.moves.repairs.is_empty() || !catalog.recoveries.vacant.is_empty();
     if is_paused || is_recovering || catalog.moves.plan.is_some() || catalog.restoring.is_some() {
         return None;
     }
-    let others = catalog.nodes.keys().copied().filter(|node| !steady.contains(node)).collect();
-    let mut sites = plan::sites(catalog, &others);
-    // A node that is to be emptied has a plan of its own.
-    sites.iter_mut().for_each(|site| site.gives_up = false);
+    let unstable = catalog.nodes.keys().copied().filter(|node| !stable.contains(node)).collect();
+    let mut plan_nodes = plan::plan_nodes(catalog, &unstable);
+    // Draining and lost nodes are evacuated by a separate plan.
+    plan_nodes.iter_mut().for_each(|node| node.must_evacuate = false);
     let replicas = &catalog.shard_map.replicas;
-    let is_steady = |nodes: &[NodeId]| nodes.iter().all(|node| steady.contains(node));
-    let mut moves = plan::across_zones(replicas, &sites);
-    moves.retain(|step| is_steady(catalog.shard_map.replicas(step.shard)));
+    let is_stable = |nodes: &[NodeId]| nodes.iter().all(|node| stable.contains(node));
+    let mut moves = plan::across_zones(replicas, &plan_nodes);
+    moves.retain(|step| is_stable(catalog.shard_map.replicas(step.shard)));
     let mut goal = Goal::SpreadAcrossZones;
-    if moves.is_empty() && rebalances && replicas.iter().all(|nodes| is_steady(nodes)) {
-        (goal, moves) = (Goal::Rebalance, plan::plan(replicas, &sites).ok()?);
+    if moves.is_empty() && auto_rebalance && replicas.iter().all(|nodes| is_stable(nodes)) {
+        (goal, moves) = (Goal::Rebalance, plan::plan(replicas, &plan_nodes).ok()?);
     }
     moves.truncate(MAX_MOVES);
     (!moves.is_empty()).then_some((goal, moves))
 }
 
-/// What an automatic plan improves. Such a plan is optional, so it gives way to a repair.
+/// The goal of an automatic plan. Such a plan is optional, so a repair takes priority over it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Goal {
     /// No zone has a majority of a shard.
@@ -54,8 +60,8 @@ impl Goal {
     }
 
     /// The goal of a stored plan, if it is an automatic one.
-    pub fn of(purpose: &crate::catalog::Purpose) -> Option<Self> {
-        [Self::SpreadAcrossZones, Self::Rebalance].into_iter().find(|goal| goal.stored_name() == purpose.why)
+    pub fn from_purpose(purpose: &crate::catalog::PlanInfo) -> Option<Self> {
+        [Self::SpreadAcrossZones, Self::Rebalance].into_iter().find(|goal| goal.stored_name() == purpose.reason)
     }
 }
 
@@ -63,13 +69,13 @@ impl Goal {
 mod tests {
     use super::*;
     use crate::catalog::moves::PastPlan;
-    use crate::catalog::{Change, Founding, NodeAddresses, Purpose, ShardMap};
+    use crate::catalog::{BootstrapConfig, Change, NodeAddresses, PlanInfo, ShardMap};
     use crate::ids::RequestId;
 
-    /// Nodes 1 and 4 share a zone. Each of 4 shards is on the same nodes.
-    fn placed(nodes: [NodeId; 3]) -> Catalog {
+    /// Builds a catalog with all 4 shards on `nodes`. Nodes 1 and 4 share a zone.
+    fn catalog_with_replicas(nodes: [NodeId; 3]) -> Catalog {
         let mut catalog = Catalog::default();
-        catalog.apply(Change::Found(Founding {
+        catalog.apply(Change::Bootstrap(BootstrapConfig {
             cluster: 1,
             log_key: [0; 32],
             shards: 4,
@@ -78,20 +84,25 @@ mod tests {
         }));
         for (incarnation, zone) in (1..).zip(["a", "b", "c", "a"]) {
             let addresses = NodeAddresses { service: format!("n{incarnation}:1"), raft: format!("n{incarnation}:2") };
-            catalog.apply(Change::RegisterNode { incarnation, addresses, zone: zone.into(), runs: Default::default() });
+            catalog.apply(Change::RegisterNode {
+                incarnation,
+                addresses,
+                zone: zone.into(),
+                release: Default::default(),
+            });
         }
         catalog.apply(Change::PlaceShards(ShardMap { replicas: vec![nodes.to_vec(); 4] }));
         catalog
     }
 
-    fn targets(catalog: &Catalog, steady: &[NodeId], rebalances: bool, now_ms: u64) -> Vec<NodeId> {
-        let moves = next(catalog, &steady.iter().copied().collect(), rebalances, now_ms).unwrap_or_default().1;
+    fn targets(catalog: &Catalog, stable: &[NodeId], auto_rebalance: bool, now_ms: u64) -> Vec<NodeId> {
+        let moves = next_plan(catalog, &stable.iter().copied().collect(), auto_rebalance, now_ms).unwrap_or_default().1;
         moves.iter().map(|step| step.to).collect()
     }
 
     #[test]
-    fn replicas_return_to_a_zone_once_it_is_steady_and_their_shard_is_whole() {
-        let crowded = placed([1, 2, 4]);
+    fn replicas_return_to_stable_zone_if_shard_is_healthy() {
+        let crowded = catalog_with_replicas([1, 2, 4]);
         assert_eq!(targets(&crowded, &[1, 2, 3, 4], false, 0), [3; 4]);
         assert!(targets(&crowded, &[1, 2, 4], true, 0).is_empty());
         assert!(targets(&crowded, &[1, 3, 4], true, 0).is_empty());
@@ -99,7 +110,7 @@ mod tests {
 
     #[test]
     fn a_new_node_gets_replicas_only_if_rebalancing_is_on_and_no_other_node_is_down() {
-        let spread = placed([1, 2, 3]);
+        let spread = catalog_with_replicas([1, 2, 3]);
         assert_eq!(targets(&spread, &[1, 2, 3, 4], true, 0), [4; 2]);
         assert!(targets(&spread, &[1, 2, 3, 4], false, 0).is_empty());
         assert!(targets(&spread, &[1, 2, 4], true, 0).is_empty());
@@ -107,9 +118,10 @@ mod tests {
 
     #[test]
     fn a_canceled_plan_is_not_made_again_for_an_hour() {
-        let (mut crowded, purpose) = (placed([1, 2, 4]), Purpose { why: String::new(), throttle: 0, made_ms: 0 });
+        let (mut crowded, purpose) =
+            (catalog_with_replicas([1, 2, 4]), PlanInfo { reason: String::new(), throttle: 0, made_ms: 0 });
         crowded.moves.past.push(PastPlan { id: RequestId(1), purpose, done: 0, dropped: 4, ended_ms: 10 });
-        assert!(targets(&crowded, &[1, 2, 3, 4], false, PAUSE_MS).is_empty());
-        assert_eq!(targets(&crowded, &[1, 2, 3, 4], false, PAUSE_MS + 10), [3; 4]);
+        assert!(targets(&crowded, &[1, 2, 3, 4], false, CANCEL_PAUSE_MS).is_empty());
+        assert_eq!(targets(&crowded, &[1, 2, 3, 4], false, CANCEL_PAUSE_MS + 10), [3; 4]);
     }
 }

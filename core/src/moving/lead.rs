@@ -1,50 +1,54 @@
-//! Who should lead: leaderships go away from nodes that are to give theirs up, and lie evenly on the others.
+//! Leader balancing: moves shard leadership off nodes that should not lead, and spreads it evenly over the rest.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ids::{NodeId, ShardId};
 
-/// Leaderships of two nodes may differ by so many: to hand one over costs its shard a moment without writes.
-const SLACK: usize = 1;
+/// The tolerated difference between two nodes' leader counts, since each transfer briefly pauses a shard's writes.
+const MAX_IMBALANCE: usize = 1;
 
-/// A shard that is led, and whose voters are settled.
+/// The leadership of a shard that has a leader and no membership change in progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Led {
+pub struct ShardLeadership {
     /// The shard.
     pub shard: ShardId,
-    /// Who leads it.
+    /// The current leader.
     pub leader: NodeId,
-    /// Who could, the leader included: voters that answer and are near the end of its log.
-    pub able: BTreeSet<NodeId>,
+    /// The voters that could lead, including the leader: those that respond and are nearly caught up.
+    pub eligible: BTreeSet<NodeId>,
 }
 
-/// A leadership to hand over.
+/// A leadership transfer to perform.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Handover {
-    /// Of which shard.
+pub struct LeaderTransfer {
+    /// The shard whose leader changes.
     pub shard: ShardId,
-    /// Who leads it.
+    /// The current leader.
     pub from: NodeId,
-    /// Who is to lead it.
+    /// The new leader.
     pub to: NodeId,
 }
 
-/// The next leadership to hand over, if any. `serving` are the nodes that may lead.
-pub fn next(led: &[Led], serving: &BTreeSet<NodeId>) -> Option<Handover> {
+/// Returns the next leadership transfer, if one is needed. `serving` are the nodes that may lead.
+pub fn next_transfer(shards: &[ShardLeadership], serving: &BTreeSet<NodeId>) -> Option<LeaderTransfer> {
     let mut load: BTreeMap<NodeId, usize> = serving.iter().map(|node| (*node, 0)).collect();
-    for shard in led {
+    for shard in shards {
         *load.entry(shard.leader).or_default() += 1;
     }
-    let gain = |shard: &Led| {
-        let heirs = shard.able.iter().filter(|node| **node != shard.leader && serving.contains(node));
-        let to = *heirs.min_by_key(|node| (load[*node], **node))?;
-        let leaves = !serving.contains(&shard.leader);
+    let gain = |shard: &ShardLeadership| {
+        let candidates = shard.eligible.iter().filter(|node| **node != shard.leader && serving.contains(node));
+        let to = *candidates.min_by_key(|node| (load[*node], **node))?;
+        let must_transfer = !serving.contains(&shard.leader);
         let gain = load[&shard.leader].saturating_sub(load[&to]);
-        (leaves || gain > SLACK).then_some((leaves, gain, Handover { shard: shard.shard, from: shard.leader, to }))
+        (must_transfer || gain > MAX_IMBALANCE).then_some((
+            must_transfer,
+            gain,
+            LeaderTransfer { shard: shard.shard, from: shard.leader, to },
+        ))
     };
-    let options = led.iter().filter_map(gain);
+    let options = shards.iter().filter_map(gain);
     options
-        .max_by_key(|(leaves, gain, handover)| (*leaves, *gain, std::cmp::Reverse(handover.shard)))
+        .max_by_key(|(must_transfer, gain, transfer)| (*must_transfer, *gain, std::cmp::Reverse(transfer.shard)))
         .map(|best| best.2)
 }
 
@@ -52,40 +56,43 @@ pub fn next(led: &[Led], serving: &BTreeSet<NodeId>) -> Option<Handover> {
 mod tests {
     use super::*;
 
-    fn led(shard: u32, leader: NodeId, able: &[NodeId]) -> Led {
-        Led { shard: ShardId(shard), leader, able: able.iter().copied().collect() }
+    fn leadership(shard: u32, leader: NodeId, eligible: &[NodeId]) -> ShardLeadership {
+        ShardLeadership { shard: ShardId(shard), leader, eligible: eligible.iter().copied().collect() }
     }
 
-    fn settle(mut shards: Vec<Led>, serving: &[NodeId]) -> Vec<NodeId> {
+    fn balance(mut shards: Vec<ShardLeadership>, serving: &[NodeId]) -> Vec<NodeId> {
         let serving = serving.iter().copied().collect();
         for _ in 0..100 {
-            let Some(Handover { shard, to, .. }) = next(&shards, &serving) else {
+            let Some(LeaderTransfer { shard, to, .. }) = next_transfer(&shards, &serving) else {
                 return shards.into_iter().map(|shard| shard.leader).collect();
             };
-            let shard = shards.iter_mut().find(|led| led.shard == shard).expect("it is one of them");
-            assert!(shard.able.contains(&to));
+            let shard = shards.iter_mut().find(|entry| entry.shard == shard).expect("the shard exists");
+            assert!(shard.eligible.contains(&to));
             shard.leader = to;
         }
-        panic!("leaderships must come to rest");
+        panic!("leader balancing did not converge");
     }
 
     #[test]
-    fn leaderships_become_even_and_rest_then() {
-        let leaders = settle((0..6).map(|shard| led(shard, 1, &[1, 2, 3])).collect(), &[1, 2, 3]);
+    fn leaders_converge_to_even_spread() {
+        let leaders = balance((0..6).map(|shard| leadership(shard, 1, &[1, 2, 3])).collect(), &[1, 2, 3]);
         for node in 1..=3 {
             assert_eq!(leaders.iter().filter(|leader| **leader == node).count(), 2);
         }
     }
 
     #[test]
-    fn a_node_that_gives_its_leaderships_up_keeps_none() {
-        let leaders = settle((0..5).map(|shard| led(shard, 3, &[1, 2, 3])).collect(), &[1, 2]);
+    fn non_serving_node_loses_all_leaderships() {
+        let leaders = balance((0..5).map(|shard| leadership(shard, 3, &[1, 2, 3])).collect(), &[1, 2]);
         assert!(leaders.iter().all(|leader| *leader != 3));
     }
 
     #[test]
-    fn nobody_is_made_to_lead_who_cannot() {
-        assert_eq!(next(&[led(0, 3, &[3])], &[1, 2].into()), None);
-        assert_eq!(next(&[led(0, 1, &[1]), led(1, 1, &[1]), led(2, 1, &[1])], &[1, 2].into()), None);
+    fn ineligible_node_is_never_chosen() {
+        assert_eq!(next_transfer(&[leadership(0, 3, &[3])], &[1, 2].into()), None);
+        assert_eq!(
+            next_transfer(&[leadership(0, 1, &[1]), leadership(1, 1, &[1]), leadership(2, 1, &[1])], &[1, 2].into()),
+            None
+        );
     }
 }

@@ -1,23 +1,28 @@
-//! Moving replicas between nodes, as far as it can be decided without I/O: which moves a cluster needs
-//! ([`plan`]), what the next safe step of one move is ([`step`]), who should lead ([`lead`]), and when a damaged node may
-//! give its data up ([`repair`]), and from what a shard goes on that lost its majority for good ([`recover`]). Which moves
-//! are made at a time says [`turn`], and which are made without an operator says [`automatic`].
+//! The decision logic for moving replicas between nodes. It does no I/O.
+//!
+//! - [`plan`]: which moves a cluster needs.
+//! - [`automatic`]: which plans start without an operator.
+//! - [`schedule`]: which moves of a plan run concurrently.
+//! - [`step`]: the next safe step of one move.
+//! - [`lead`]: which node should lead each shard.
+//! - [`repair`]: when a node with corrupt data may discard it.
+//! - [`recover`]: which replica a shard restarts from after permanently losing its quorum.
 
 pub mod automatic;
 pub mod lead;
 pub mod plan;
 pub mod recover;
 pub mod repair;
+pub mod schedule;
 pub mod step;
-pub mod turn;
 
-/// Moves under way at a time: each sends a replica's whole state.
-pub const MOVES_AT_ONCE: usize = 4;
+/// The limit on concurrent moves. Each one transfers a replica's entire state.
+pub const MAX_CONCURRENT_MOVES: usize = 4;
 
-/// The lowest throttle, bytes a second: below it a transfer would be taken for stuck.
-const THROTTLE_MIN: u64 = 512 << 10;
+/// In bytes per second. A slower transfer would be mistaken for a stalled one.
+const MIN_THROTTLE: u64 = 512 << 10;
 
-/// The throttle that a plan gets if this one is asked for; 0 stands for none.
-pub fn throttle(asked: u64) -> u64 {
-    if asked == 0 { 0 } else { asked.max(THROTTLE_MIN) }
+/// Raises a requested rate limit, in bytes per second, to the minimum. 0 means unlimited.
+pub fn effective_throttle(requested: u64) -> u64 {
+    if requested == 0 { 0 } else { requested.max(MIN_THROTTLE) }
 }

@@ -1,111 +1,113 @@
-//! Which replicas go where: away from nodes that give theirs up, apart over zones, and evenly over nodes.
+//! Plans replica moves to evacuate draining and lost nodes, spread each shard across zones, and balance the nodes.
 //!
-//! A pure function of the catalog and of what a node can take. It moves as little as it can: a replica whose node
-//! keeps it stays, unless its zone holds two of its shard and another zone none, or its node more than its share.
+//! A plan is a pure function of the catalog and the nodes' availability, and moves as little as possible. A replica on
+//! a serving node stays there, unless its zone has two replicas of the shard while another zone has none, or its node
+//! has more than its share.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use crate::catalog::{Catalog, Duty, Move};
+use crate::catalog::{Catalog, Move, NodeMode};
 use crate::ids::{NodeId, ShardId};
 
-/// A node, as a plan sees it.
+/// The planner's view of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Site {
-    /// Its id.
+pub struct PlanNode {
+    /// The node's ID.
     pub node: NodeId,
-    /// Its failure zone.
+    /// The node's failure zone.
     pub zone: String,
-    /// Why it takes no replicas; `None` if it does.
-    pub takes_none: Option<Reluctance>,
-    /// Its replicas leave it.
-    pub gives_up: bool,
+    /// Why the node cannot accept replicas, or `None` if it can.
+    pub ineligibility: Option<Ineligibility>,
+    /// Whether all replicas must move off the node.
+    pub must_evacuate: bool,
 }
 
-/// Why a node takes no replicas.
+/// Why a node cannot accept a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reluctance {
-    /// It is being drained.
+pub enum Ineligibility {
+    /// The node is being drained.
     Draining,
-    /// It was given up for lost.
+    /// The node was declared lost.
     Lost,
-    /// The catalog has no address for it.
+    /// The catalog has no address for the node.
     NoAddress,
-    /// It does not answer.
-    Away,
-    /// It holds a replica of the shard already.
-    HoldsIt,
+    /// The node is not responding.
+    Unresponsive,
+    /// The node already has a replica of the shard.
+    HasReplica,
 }
 
-/// A plan that cannot work: a shard for whose replica no node is left.
+/// Planning failed because a replica must move and no node can accept it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Impossible {
-    /// The shard.
+pub struct NoTargetError {
+    /// The replica's shard.
     pub shard: ShardId,
-    /// The node that would have to give it up.
+    /// The node that the replica must leave.
     pub from: NodeId,
-    /// Each other node, and why it does not take it.
-    pub reasons: Vec<(NodeId, Reluctance)>,
+    /// Why each other node cannot accept the replica.
+    pub reasons: Vec<(NodeId, Ineligibility)>,
 }
 
-/// How replicas lie before or after a plan.
+/// The distribution of replicas before or after a plan.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Spread {
-    /// Replicas on each node.
+    /// The number of replicas on each node.
     pub replicas: BTreeMap<NodeId, usize>,
     /// The fewest zones over which the replicas of any shard are spread.
     pub fewest_zones: usize,
 }
 
-/// The sites of a catalog. `away` are nodes that do not answer; they take nothing, and keep what they hold
-/// unless they are also to give it up.
-pub fn sites(catalog: &Catalog, away: &BTreeSet<NodeId>) -> Vec<Site> {
-    let site = |node: &crate::catalog::Node| {
-        let duty = catalog.duty(node.id);
-        let takes_none = match duty {
-            Duty::Draining => Some(Reluctance::Draining),
-            Duty::Lost => Some(Reluctance::Lost),
-            Duty::Serving if !node.is_reachable() => Some(Reluctance::NoAddress),
-            Duty::Serving if away.contains(&node.id) => Some(Reluctance::Away),
-            Duty::Serving => None,
+/// Returns the planner's view of every node. `unresponsive` nodes accept no replicas, but keep their own unless they
+/// are draining or lost.
+pub fn plan_nodes(catalog: &Catalog, unresponsive: &BTreeSet<NodeId>) -> Vec<PlanNode> {
+    let plan_node = |node: &crate::catalog::Node| {
+        let mode = catalog.node_mode(node.id);
+        let ineligibility = match mode {
+            NodeMode::Draining => Some(Ineligibility::Draining),
+            NodeMode::Lost => Some(Ineligibility::Lost),
+            NodeMode::Serving if !node.is_reachable() => Some(Ineligibility::NoAddress),
+            NodeMode::Serving if unresponsive.contains(&node.id) => Some(Ineligibility::Unresponsive),
+            NodeMode::Serving => None,
         };
-        Site { node: node.id, zone: node.zone.clone(), takes_none, gives_up: duty != Duty::Serving }
+        PlanNode { node: node.id, zone: node.zone.clone(), ineligibility, must_evacuate: mode != NodeMode::Serving }
     };
-    catalog.nodes.values().map(site).collect()
+    catalog.nodes.values().map(plan_node).collect()
 }
 
-/// Plans the moves that a cluster needs; none if all is as it should be.
+/// Plans the moves that a cluster needs. The result is empty if the placement needs no change.
 ///
-/// Replicas that must leave their node go first, then those that share a zone, then those that make the load even.
-pub fn plan(replicas: &[Vec<NodeId>], sites: &[Site]) -> Result<Vec<Move>, Impossible> {
-    let mut planning = Planning::new(replicas, sites);
-    planning.empty_the_leaving()?;
-    planning.part_zones();
-    planning.level();
-    Ok(planning.moves)
+/// Evacuations come first, then moves that spread shards across zones, then moves that balance the nodes.
+pub fn plan(replicas: &[Vec<NodeId>], plan_nodes: &[PlanNode]) -> Result<Vec<Move>, NoTargetError> {
+    let mut planner = Planner::new(replicas, plan_nodes);
+    planner.evacuate_all()?;
+    planner.spread_across_zones();
+    planner.balance_load();
+    Ok(planner.moves)
 }
 
-/// Only the moves that fill vacant places and empty nodes that give theirs up, as far as there are nodes for them.
-pub fn fill(places: &[Vec<NodeId>], sites: &[Site]) -> Vec<Move> {
-    let mut planning = Planning::new(places, sites);
-    planning.empty_what_can_be();
-    planning.moves
+/// Plans only the moves that fill vacant replica slots and evacuate nodes. Skips replicas that no node can accept.
+pub fn fill_vacancies(slots: &[Vec<NodeId>], plan_nodes: &[PlanNode]) -> Vec<Move> {
+    let mut planner = Planner::new(slots, plan_nodes);
+    planner.evacuate_best_effort();
+    planner.moves
 }
 
-/// Only the moves that spread each shard's replicas over zones.
-pub fn across_zones(replicas: &[Vec<NodeId>], sites: &[Site]) -> Vec<Move> {
-    if sites.iter().all(|site| site.zone == sites[0].zone) {
+/// Plans only the moves that spread each shard's replicas across zones.
+pub fn across_zones(replicas: &[Vec<NodeId>], plan_nodes: &[PlanNode]) -> Vec<Move> {
+    if plan_nodes.iter().all(|plan_node| plan_node.zone == plan_nodes[0].zone) {
         return Vec::new();
     }
-    let mut planning = Planning::new(replicas, sites);
-    planning.part_zones();
-    planning.moves
+    let mut planner = Planner::new(replicas, plan_nodes);
+    planner.spread_across_zones();
+    planner.moves
 }
 
-/// How replicas lie.
-pub fn spread(replicas: &[Vec<NodeId>], sites: &[Site]) -> Spread {
-    let zones: BTreeMap<NodeId, &str> = sites.iter().map(|site| (site.node, site.zone.as_str())).collect();
-    let mut load: BTreeMap<NodeId, usize> = sites.iter().map(|site| (site.node, 0)).collect();
+/// Summarizes how replicas are distributed over nodes and zones.
+pub fn spread(replicas: &[Vec<NodeId>], plan_nodes: &[PlanNode]) -> Spread {
+    let zones: BTreeMap<NodeId, &str> =
+        plan_nodes.iter().map(|plan_node| (plan_node.node, plan_node.zone.as_str())).collect();
+    let mut load: BTreeMap<NodeId, usize> = plan_nodes.iter().map(|plan_node| (plan_node.node, 0)).collect();
     for node in replicas.iter().flatten() {
         *load.entry(*node).or_default() += 1;
     }
@@ -113,8 +115,8 @@ pub fn spread(replicas: &[Vec<NodeId>], sites: &[Site]) -> Spread {
     Spread { replicas: load, fewest_zones: replicas.iter().map(distinct).min().unwrap_or(0) }
 }
 
-/// The replicas after these moves.
-pub fn after(replicas: &[Vec<NodeId>], moves: &[Move]) -> Vec<Vec<NodeId>> {
+/// Returns the placement that results from `moves`.
+pub fn apply_moves(replicas: &[Vec<NodeId>], moves: &[Move]) -> Vec<Vec<NodeId>> {
     let mut replicas = replicas.to_vec();
     for step in moves {
         if let Some(node) = replicas[step.shard.0 as usize].iter_mut().find(|node| **node == step.from) {
@@ -124,49 +126,48 @@ pub fn after(replicas: &[Vec<NodeId>], moves: &[Move]) -> Vec<Vec<NodeId>> {
     replicas
 }
 
-/// A plan in the making.
-struct Planning<'a> {
-    sites: BTreeMap<NodeId, &'a Site>,
-    /// Where the replicas are once the moves so far are made.
+struct Planner<'a> {
+    plan_nodes: BTreeMap<NodeId, &'a PlanNode>,
+    /// The placement after the moves planned so far, indexed by shard.
     replicas: Vec<Vec<NodeId>>,
     load: BTreeMap<NodeId, usize>,
     moves: Vec<Move>,
 }
 
-// === impl Planning ===
+// === impl Planner ===
 
-impl<'a> Planning<'a> {
-    fn new(replicas: &[Vec<NodeId>], sites: &'a [Site]) -> Self {
-        let load = spread(replicas, sites).replicas;
-        let sites = sites.iter().map(|site| (site.node, site)).collect();
-        Self { sites, replicas: replicas.to_vec(), load, moves: Vec::new() }
+impl<'a> Planner<'a> {
+    fn new(replicas: &[Vec<NodeId>], plan_nodes: &'a [PlanNode]) -> Self {
+        let load = spread(replicas, plan_nodes).replicas;
+        let plan_nodes = plan_nodes.iter().map(|plan_node| (plan_node.node, plan_node)).collect();
+        Self { plan_nodes, replicas: replicas.to_vec(), load, moves: Vec::new() }
     }
 
-    /// A node that the catalog does not know any more keeps nothing.
-    fn gives_up(&self, node: NodeId) -> bool {
-        self.sites.get(&node).is_none_or(|site| site.gives_up)
+    /// A node that is no longer in the catalog must be evacuated too.
+    fn must_evacuate(&self, node: NodeId) -> bool {
+        self.plan_nodes.get(&node).is_none_or(|plan_node| plan_node.must_evacuate)
     }
 
     fn zone(&self, node: NodeId) -> Option<&'a str> {
-        self.sites.get(&node).map(|site| site.zone.as_str())
+        self.plan_nodes.get(&node).map(|plan_node| plan_node.zone.as_str())
     }
 
-    fn empty_the_leaving(&mut self) -> Result<(), Impossible> {
-        match self.empty_what_can_be().first() {
-            Some((shard, from)) => Err(self.impossible(*shard, *from)),
+    fn evacuate_all(&mut self) -> Result<(), NoTargetError> {
+        match self.evacuate_best_effort().first() {
+            Some((shard, from)) => Err(self.no_target_error(*shard, *from)),
             None => Ok(()),
         }
     }
 
-    /// The replicas that must leave their node, and for which there is no other.
-    fn empty_what_can_be(&mut self) -> Vec<(usize, NodeId)> {
+    /// Plans every possible evacuation. Returns the shard and node of each replica that has nowhere to go.
+    fn evacuate_best_effort(&mut self) -> Vec<(usize, NodeId)> {
         let mut stuck = Vec::new();
         for shard in 0..self.replicas.len() {
             let leaving: Vec<NodeId> =
-                self.replicas[shard].iter().copied().filter(|node| self.gives_up(*node)).collect();
+                self.replicas[shard].iter().copied().filter(|node| self.must_evacuate(*node)).collect();
             for from in leaving {
-                match self.best(shard, from) {
-                    Some(to) => self.shift(shard, from, to),
+                match self.best_target(shard, from) {
+                    Some(to) => self.add_move(shard, from, to),
                     None => stuck.push((shard, from)),
                 }
             }
@@ -174,237 +175,255 @@ impl<'a> Planning<'a> {
         stuck
     }
 
-    /// Where two replicas of a shard share a zone and a zone without one has a node for it, the one on the fuller node goes.
-    fn part_zones(&mut self) {
+    /// If two replicas of a shard share a zone and another zone can take one, moves the replica on the more loaded
+    /// node.
+    fn spread_across_zones(&mut self) {
         for shard in 0..self.replicas.len() {
-            while let Some((from, to)) = self.crowded(shard) {
-                self.shift(shard, from, to);
+            while let Some((from, to)) = self.find_zone_move(shard) {
+                self.add_move(shard, from, to);
             }
         }
     }
 
-    fn crowded(&self, shard: usize) -> Option<(NodeId, NodeId)> {
+    fn find_zone_move(&self, shard: usize) -> Option<(NodeId, NodeId)> {
         let replicas = &self.replicas[shard];
-        let crowding = |node: NodeId| replicas.iter().filter(|other| self.zone(**other) == self.zone(node)).count();
-        let from = replicas.iter().copied().max_by_key(|node| (crowding(*node), self.load[node], *node));
-        let from = from.filter(|node| crowding(*node) > 1)?;
-        let to = self.best(shard, from)?;
-        (self.zones_with(shard, from, to) > self.zones_with(shard, from, from)).then_some((from, to))
+        let replicas_in_zone =
+            |node: NodeId| replicas.iter().filter(|other| self.zone(**other) == self.zone(node)).count();
+        let from = replicas.iter().copied().max_by_key(|node| (replicas_in_zone(*node), self.load[node], *node));
+        let from = from.filter(|node| replicas_in_zone(*node) > 1)?;
+        let to = self.best_target(shard, from)?;
+        (self.zone_score(shard, from, to) > self.zone_score(shard, from, from)).then_some((from, to))
     }
 
-    /// Takes from the fullest node for the emptiest, until they differ by one replica at most or nothing fits.
-    fn level(&mut self) {
-        let mut fixed: BTreeSet<NodeId> = BTreeSet::new();
+    /// Moves replicas from the most loaded node to the least loaded, until they differ by at most 1 or no move is
+    /// possible.
+    fn balance_load(&mut self) {
+        let mut stuck: BTreeSet<NodeId> = BTreeSet::new();
         loop {
-            let taking = || self.sites.values().filter(|site| site.takes_none.is_none()).map(|site| site.node);
-            let fullest = taking().filter(|node| !fixed.contains(node)).max_by_key(|node| (self.load[node], *node));
-            let least = taking().map(|node| self.load[&node]).min();
-            let (Some(from), Some(least)) = (fullest, least) else { return };
-            if self.load[&from] <= least + 1 {
+            let eligible = || {
+                self.plan_nodes
+                    .values()
+                    .filter(|plan_node| plan_node.ineligibility.is_none())
+                    .map(|plan_node| plan_node.node)
+            };
+            let fullest = eligible().filter(|node| !stuck.contains(node)).max_by_key(|node| (self.load[node], *node));
+            let min_load = eligible().map(|node| self.load[&node]).min();
+            let (Some(from), Some(min_load)) = (fullest, min_load) else { return };
+            if self.load[&from] <= min_load + 1 {
                 return;
             }
-            match self.relief(from) {
+            match self.find_balancing_move(from) {
                 Some((shard, to)) => {
-                    self.shift(shard, from, to);
-                    // Where nobody could take anything before, somebody may now. Each shift makes the load more even, so
-                    // this ends.
-                    fixed.clear();
+                    self.add_move(shard, from, to);
+                    // This move may have unblocked a stuck node. Every move improves the balance, so the loop
+                    // terminates.
+                    stuck.clear();
                 }
                 None => {
-                    fixed.insert(from);
+                    stuck.insert(from);
                 }
             }
         }
     }
 
-    /// A shard that can go from a full node to one that then holds no more than it, without bringing zones together.
-    fn relief(&self, from: NodeId) -> Option<(usize, NodeId)> {
+    /// Finds a shard on `from` and a target for it, such that the target ends up no more loaded than `from` and the
+    /// shard's zone spread gets no worse.
+    fn find_balancing_move(&self, from: NodeId) -> Option<(usize, NodeId)> {
         let shards = (0..self.replicas.len()).filter(|shard| self.replicas[*shard].contains(&from));
         let options = shards.filter_map(|shard| {
-            let keeps_apart = |to: &NodeId| self.zones_with(shard, from, *to) >= self.zones_with(shard, from, from);
-            let to = self.takers(shard).filter(keeps_apart).min_by_key(|node| (self.load[node], *node))?;
+            let keeps_spread = |to: &NodeId| self.zone_score(shard, from, *to) >= self.zone_score(shard, from, from);
+            let to = self.eligible_targets(shard).filter(keeps_spread).min_by_key(|node| (self.load[node], *node))?;
             Some((self.load[&to], shard, to))
         });
         let (load, shard, to) = options.min()?;
         (load + 1 < self.load[&from]).then_some((shard, to))
     }
 
-    /// The node that is best for the replica of a shard: in a zone of its own if there is one, then the emptiest.
-    fn best(&self, shard: usize, from: NodeId) -> Option<NodeId> {
-        self.takers(shard).min_by_key(|to| {
-            let zones = self.zones_with(shard, from, *to);
+    /// Picks the target for a replica: best zone spread first, then lowest load.
+    fn best_target(&self, shard: usize, from: NodeId) -> Option<NodeId> {
+        self.eligible_targets(shard).min_by_key(|to| {
+            let zones = self.zone_score(shard, from, *to);
             (std::cmp::Reverse(zones), self.load[to], *to)
         })
     }
 
     /// The nodes that can take a replica of a shard.
-    fn takers(&self, shard: usize) -> impl Iterator<Item = NodeId> + '_ {
-        let free = move |site: &&&Site| site.takes_none.is_none() && !self.replicas[shard].contains(&site.node);
-        self.sites.values().filter(free).map(|site| site.node)
+    fn eligible_targets(&self, shard: usize) -> impl Iterator<Item = NodeId> + '_ {
+        let is_eligible = move |plan_node: &&&PlanNode| {
+            plan_node.ineligibility.is_none() && !self.replicas[shard].contains(&plan_node.node)
+        };
+        self.plan_nodes.values().filter(is_eligible).map(|plan_node| plan_node.node)
     }
 
-    /// How well a shard is spread if one replica moves: the count of pairs of its replicas that are in different zones.
-    fn zones_with(&self, shard: usize, from: NodeId, to: NodeId) -> usize {
+    /// Scores a shard's spread after a move: the number of pairs of its replicas that are in different zones.
+    fn zone_score(&self, shard: usize, from: NodeId, to: NodeId) -> usize {
         let zones = || self.replicas[shard].iter().map(|node| self.zone(if *node == from { to } else { *node }));
         zones().map(|zone| zones().filter(|other| *other != zone).count()).sum::<usize>() / 2
     }
 
-    fn shift(&mut self, shard: usize, from: NodeId, to: NodeId) {
+    fn add_move(&mut self, shard: usize, from: NodeId, to: NodeId) {
         if let Some(node) = self.replicas[shard].iter_mut().find(|node| **node == from) {
             *node = to;
         }
         *self.load.entry(from).or_insert(1) -= 1;
         *self.load.entry(to).or_default() += 1;
         let shard = ShardId(u32::try_from(shard).expect("bounded by MAX_SHARDS"));
-        // A replica that was to move already moves on directly, or stays after all: nothing is carried twice.
+        // Merge with an earlier move of the same replica, or cancel that move, so that no replica is copied twice.
         match self.moves.iter().position(|step| step.shard == shard && step.to == from) {
-            Some(at) if self.moves[at].from == to => drop(self.moves.remove(at)),
-            Some(at) => self.moves[at].to = to,
+            Some(index) if self.moves[index].from == to => drop(self.moves.remove(index)),
+            Some(index) => self.moves[index].to = to,
             None => self.moves.push(Move { shard, to, from }),
         }
     }
 
-    fn impossible(&self, shard: usize, from: NodeId) -> Impossible {
-        let reason = |site: &Site| {
-            let holds = self.replicas[shard].contains(&site.node).then_some(Reluctance::HoldsIt);
-            Some((site.node, site.takes_none.or(holds)?))
+    fn no_target_error(&self, shard: usize, from: NodeId) -> NoTargetError {
+        let reason = |plan_node: &PlanNode| {
+            let has_replica = self.replicas[shard].contains(&plan_node.node).then_some(Ineligibility::HasReplica);
+            Some((plan_node.node, plan_node.ineligibility.or(has_replica)?))
         };
-        let others = self.sites.values().filter(|site| site.node != from);
-        let reasons = others.filter_map(|site| reason(site)).collect();
-        Impossible { shard: ShardId(u32::try_from(shard).expect("bounded by MAX_SHARDS")), from, reasons }
+        let others = self.plan_nodes.values().filter(|plan_node| plan_node.node != from);
+        let reasons = others.filter_map(|plan_node| reason(plan_node)).collect();
+        NoTargetError { shard: ShardId(u32::try_from(shard).expect("bounded by MAX_SHARDS")), from, reasons }
     }
 }
 
 // === impl Display ===
 
-impl fmt::Display for Reluctance {
+impl fmt::Display for Ineligibility {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Draining => "is being drained",
             Self::Lost => "was declared lost",
             Self::NoAddress => "has no address in the catalog",
-            Self::Away => "is not responding",
-            Self::HoldsIt => "already has a replica of it",
+            Self::Unresponsive => "is not responding",
+            Self::HasReplica => "already has a replica of it",
         })
     }
 }
 
-impl fmt::Display for Impossible {
+impl fmt::Display for NoTargetError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "no node can take the replica of shard {} from node {}", self.shard.0, self.from)?;
-        for (at, (node, why)) in self.reasons.iter().enumerate() {
-            write!(f, "{} node {node} {why}", if at == 0 { ":" } else { "," })?;
+        for (index, (node, reason)) in self.reasons.iter().enumerate() {
+            write!(f, "{} node {node} {reason}", if index == 0 { ":" } else { "," })?;
         }
         Ok(())
     }
 }
 
-impl std::error::Error for Impossible {}
+impl std::error::Error for NoTargetError {}
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn site(node: NodeId, zone: usize) -> Site {
-        Site { node, zone: format!("z{zone}"), takes_none: None, gives_up: false }
+    fn plan_node(node: NodeId, zone: usize) -> PlanNode {
+        PlanNode { node, zone: format!("z{zone}"), ineligibility: None, must_evacuate: false }
     }
 
-    fn leaving(node: NodeId, zone: usize) -> Site {
-        Site { takes_none: Some(Reluctance::Draining), gives_up: true, ..site(node, zone) }
+    fn draining(node: NodeId, zone: usize) -> PlanNode {
+        PlanNode { ineligibility: Some(Ineligibility::Draining), must_evacuate: true, ..plan_node(node, zone) }
     }
 
-    fn of(shard: u32, from: NodeId, to: NodeId) -> Move {
+    fn replica_move(shard: u32, from: NodeId, to: NodeId) -> Move {
         Move { shard: ShardId(shard), to, from }
     }
 
     #[test]
-    fn what_is_as_it_should_be_stays() {
-        let sites = [site(1, 1), site(2, 2), site(3, 3)];
-        assert_eq!(plan(&vec![vec![1, 2, 3]; 8], &sites), Ok(vec![]));
+    fn balanced_cluster_needs_no_moves() {
+        let plan_nodes = [plan_node(1, 1), plan_node(2, 2), plan_node(3, 3)];
+        assert_eq!(plan(&vec![vec![1, 2, 3]; 8], &plan_nodes), Ok(vec![]));
     }
 
     #[test]
-    fn a_node_that_leaves_gives_all_to_the_one_of_its_zone() {
-        let sites = [site(1, 1), site(2, 2), leaving(3, 3), site(4, 3)];
-        assert_eq!(plan(&vec![vec![1, 2, 3]; 2], &sites), Ok(vec![of(0, 3, 4), of(1, 3, 4)]));
+    fn drained_replicas_move_within_their_zone() {
+        let plan_nodes = [plan_node(1, 1), plan_node(2, 2), draining(3, 3), plan_node(4, 3)];
+        assert_eq!(plan(&vec![vec![1, 2, 3]; 2], &plan_nodes), Ok(vec![replica_move(0, 3, 4), replica_move(1, 3, 4)]));
     }
 
     #[test]
     fn five_replicas_in_three_zones_are_spread_so_that_no_zone_has_a_majority() {
-        let sites = [site(1, 1), site(2, 1), site(3, 1), site(4, 2), site(5, 3), site(6, 3)];
-        assert_eq!(across_zones(&[vec![1, 2, 3, 4, 5]], &sites), [of(0, 3, 6)]);
-        assert_eq!(across_zones(&[vec![1, 2, 4, 5, 6]], &sites), []);
+        let plan_nodes =
+            [plan_node(1, 1), plan_node(2, 1), plan_node(3, 1), plan_node(4, 2), plan_node(5, 3), plan_node(6, 3)];
+        assert_eq!(across_zones(&[vec![1, 2, 3, 4, 5]], &plan_nodes), [replica_move(0, 3, 6)]);
+        assert_eq!(across_zones(&[vec![1, 2, 4, 5, 6]], &plan_nodes), []);
     }
 
     #[test]
-    fn a_plan_that_cannot_work_says_why_for_each_node() {
-        let mut away = site(4, 4);
-        away.takes_none = Some(Reluctance::Away);
-        let sites = [site(1, 1), site(2, 2), leaving(3, 3), away];
-        let refused = plan(&[vec![1, 2, 3]], &sites).expect_err("nobody is left");
-        let said = "no node can take the replica of shard 0 from node 3: node 1 already has a replica of it, \
+    fn no_target_error_explains_each_node() {
+        let mut unresponsive = plan_node(4, 4);
+        unresponsive.ineligibility = Some(Ineligibility::Unresponsive);
+        let plan_nodes = [plan_node(1, 1), plan_node(2, 2), draining(3, 3), unresponsive];
+        let error = plan(&[vec![1, 2, 3]], &plan_nodes).expect_err("no node is eligible");
+        let expected = "no node can take the replica of shard 0 from node 3: node 1 already has a replica of it, \
                     node 2 already has a replica of it, node 4 is not responding";
-        assert_eq!(refused.to_string(), said);
+        assert_eq!(error.to_string(), expected);
     }
 
     #[test]
     fn a_new_node_takes_its_share_and_no_more() {
-        let sites = [site(1, 1), site(2, 1), site(3, 1), site(4, 1)];
+        let plan_nodes = [plan_node(1, 1), plan_node(2, 1), plan_node(3, 1), plan_node(4, 1)];
         let replicas = vec![vec![1, 2, 3]; 16];
-        let moves = plan(&replicas, &sites).expect("possible");
+        let moves = plan(&replicas, &plan_nodes).expect("planning should succeed");
         assert_eq!(moves.len(), 12);
         assert!(moves.iter().all(|step| step.to == 4));
-        assert_eq!(spread(&after(&replicas, &moves), &sites).replicas.into_values().collect::<Vec<_>>(), [12; 4]);
+        assert_eq!(
+            spread(&apply_moves(&replicas, &moves), &plan_nodes).replicas.into_values().collect::<Vec<_>>(),
+            [12; 4]
+        );
     }
 
     #[test]
-    fn replicas_that_share_a_zone_part_when_another_zone_comes() {
-        let sites = [site(1, 1), site(2, 1), site(3, 2), site(4, 3)];
-        let moves = plan(&[vec![1, 2, 3]], &sites).expect("possible");
-        assert_eq!(moves, [of(0, 2, 4)]);
+    fn colocated_replicas_spread_to_new_zone() {
+        let plan_nodes = [plan_node(1, 1), plan_node(2, 1), plan_node(3, 2), plan_node(4, 3)];
+        let moves = plan(&[vec![1, 2, 3]], &plan_nodes).expect("planning should succeed");
+        assert_eq!(moves, [replica_move(0, 2, 4)]);
     }
 
     #[test]
-    fn vacant_places_are_filled_as_far_as_there_are_nodes() {
-        let sites = [site(1, 1), site(4, 1)];
-        assert_eq!(fill(&[vec![1, 2, 3], vec![1, 2, 3]], &sites), [of(0, 2, 4), of(1, 2, 4)]);
-        assert!(plan(&[vec![1, 2, 3]], &sites).is_err(), "a whole plan is another matter");
-        assert_eq!(fill(&[vec![1, 4]], &sites), []);
+    fn vacancies_are_filled_while_nodes_are_available() {
+        let plan_nodes = [plan_node(1, 1), plan_node(4, 1)];
+        assert_eq!(
+            fill_vacancies(&[vec![1, 2, 3], vec![1, 2, 3]], &plan_nodes),
+            [replica_move(0, 2, 4), replica_move(1, 2, 4)]
+        );
+        assert!(plan(&[vec![1, 2, 3]], &plan_nodes).is_err(), "a full plan must place every replica");
+        assert_eq!(fill_vacancies(&[vec![1, 4]], &plan_nodes), []);
     }
 
     #[test]
-    fn a_node_that_was_retired_keeps_nothing() {
-        let sites = [site(1, 1), site(2, 1), site(4, 1)];
-        assert_eq!(plan(&[vec![1, 2, 3]], &sites), Ok(vec![of(0, 3, 4)]));
+    fn retired_node_is_evacuated() {
+        let plan_nodes = [plan_node(1, 1), plan_node(2, 1), plan_node(4, 1)];
+        assert_eq!(plan(&[vec![1, 2, 3]], &plan_nodes), Ok(vec![replica_move(0, 3, 4)]));
     }
 
     proptest! {
-        /// Whatever the cluster: replicas stay distinct, the leaving hold nothing, nobody's zones come closer together,
-        /// and a second plan finds nothing more to do.
+        /// For any cluster: a shard's replicas stay on distinct nodes, draining nodes end up empty, zone spread gets no
+        /// worse, and a second plan is empty.
         #[test]
-        fn a_plan_reaches_a_state_that_needs_no_plan(
+        fn planning_converges_in_one_plan(
             zones in proptest::collection::vec(0usize..4, 4..9),
             leaving in proptest::collection::btree_set(1u64..9, 0..3),
             shards in proptest::collection::vec(any::<u64>(), 1..40),
         ) {
-            let sites: Vec<Site> = zones.iter().zip(1u64..).map(|(zone, node)| Site {
-                takes_none: leaving.contains(&node).then_some(Reluctance::Draining),
-                gives_up: leaving.contains(&node),
-                ..site(node, *zone)
+            let plan_nodes: Vec<PlanNode> = zones.iter().zip(1u64..).map(|(zone, node)| PlanNode {
+                ineligibility: leaving.contains(&node).then_some(Ineligibility::Draining),
+                must_evacuate: leaving.contains(&node),
+                ..plan_node(node, *zone)
             }).collect();
             let replicas: Vec<Vec<NodeId>> = shards.iter().map(|seed| {
-                let mut nodes: Vec<NodeId> = sites.iter().map(|site| site.node).collect();
+                let mut nodes: Vec<NodeId> = plan_nodes.iter().map(|plan_node| plan_node.node).collect();
                 nodes.sort_by_key(|node| seed.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(*node as u32 * 7));
                 nodes.truncate(3);
                 nodes
             }).collect();
-            let staying = sites.iter().filter(|site| !site.gives_up).count();
-            let planned = plan(&replicas, &sites);
+            let staying = plan_nodes.iter().filter(|plan_node| !plan_node.must_evacuate).count();
+            let planned = plan(&replicas, &plan_nodes);
             prop_assert_eq!(planned.is_ok(), staying >= 3 || replicas.iter().flatten().all(|node| !leaving.contains(node)));
             let Ok(moves) = planned else { return Ok(()) };
-            let then = after(&replicas, &moves);
-            for nodes in &then {
+            let placement = apply_moves(&replicas, &moves);
+            for nodes in &placement {
                 prop_assert_eq!(nodes.iter().collect::<BTreeSet<_>>().len(), 3);
                 prop_assert!(nodes.iter().all(|node| !leaving.contains(node)));
             }
@@ -412,10 +431,10 @@ mod tests {
                 nodes.iter().map(|node| zones[*node as usize - 1]).collect::<BTreeSet<_>>().len()
             };
             if leaving.is_empty() {
-                prop_assert!(replicas.iter().zip(&then).all(|(before, after)| zones_of(after) >= zones_of(before)));
+                prop_assert!(replicas.iter().zip(&placement).all(|(before, after)| zones_of(after) >= zones_of(before)));
             }
-            let again = plan(&then, &sites).expect("possible");
-            prop_assert_eq!(again, vec![]);
+            let second_plan = plan(&placement, &plan_nodes).expect("planning should succeed");
+            prop_assert_eq!(second_plan, vec![]);
         }
     }
 }

@@ -1,83 +1,88 @@
-//! Whether a shard has lost its majority for good, and from which replica it could go on.
+//! Decides whether a shard has permanently lost its quorum, and which replica to recover it from.
 //!
-//! Of the replicas that are left it is the one with the newest log: by Raft's log matching that log holds every entry that
-//! any of the others holds and that may be committed. What only the lost ones had is lost, whoever goes on.
+//! Recovery uses the surviving replica with the newest log. By Raft's log matching property, that log contains every
+//! possibly committed entry that any survivor has. Entries that only the lost replicas had are gone, whichever survivor
+//! is chosen.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::catalog::Survivor;
 use crate::ids::{NodeId, Position, ShardId};
 
-/// What is known of one replica of a shard.
+/// The result of probing one replica of a shard.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Replica {
-    /// Its node runs it, and says where it stands.
-    Runs(Standing),
-    /// Its node answers, and does not run it.
+pub enum ReplicaProbe {
+    /// The replica is running and has reported its Raft state.
+    Running(ReplicaLogState),
+    /// The node responds, but is not running the replica.
     Stopped,
-    /// Its node does not answer.
-    Silent,
+    /// The node does not respond.
+    Unresponsive,
 }
 
-/// Where a replica stands.
+/// The Raft state that a running replica reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Standing {
-    /// The newest entry of its log.
+pub struct ReplicaLogState {
+    /// The last log entry.
     pub last: Option<Position>,
-    /// The newest entry that is part of its state.
+    /// The last entry applied to the state machine.
     pub applied: Option<Position>,
-    /// The newest membership in its log, and where that stands.
+    /// The latest membership in the log: one set of voters, or two during joint consensus.
     pub voters: Vec<BTreeSet<NodeId>>,
-    /// Where that membership stands in the log.
+    /// The log position of that membership.
     pub voters_at: Option<Position>,
-    /// The generation of the group that it belongs to.
+    /// The generation of the replica's Raft group, which each recovery increments.
     pub generation: u64,
 }
 
-/// How a shard stands.
+/// Whether a shard needs recovery, and whether it is possible.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Outcome {
-    /// A majority of it answers: nothing is to be recovered.
-    Majority,
-    /// This node answers and does not run its replica, so the replica is not known to be lost.
+pub enum RecoveryAssessment {
+    /// A majority of voters responds, so no recovery is needed.
+    HasQuorum,
+    /// This node responds but runs no replica of the current generation, so its replica is not known to be lost.
     Undecided(NodeId),
-    /// No replica is left.
-    Nothing,
-    /// It can go on from this replica, without these nodes.
-    From(Survivor, BTreeSet<NodeId>),
+    /// No replica with a log survives.
+    NoSurvivor,
+    /// The shard can be recovered from this survivor, dropping this set of lost nodes.
+    Recoverable(Survivor, BTreeSet<NodeId>),
 }
 
-/// How a shard stands, given what is known of each replica that the catalog names, and of one that is on its way.
-pub fn assess(shard: ShardId, replicas: &BTreeMap<NodeId, Replica>, generation: u64) -> Outcome {
-    let standing = |(node, replica): (&NodeId, &'_ Replica)| match replica {
-        Replica::Runs(standing) if standing.generation == generation => Some((*node, standing.clone())),
+/// Assesses a shard. `replicas` covers every replica in the catalog, plus the target of any move in progress.
+pub fn assess(shard: ShardId, replicas: &BTreeMap<NodeId, ReplicaProbe>, generation: u64) -> RecoveryAssessment {
+    let log_state = |(node, replica): (&NodeId, &'_ ReplicaProbe)| match replica {
+        ReplicaProbe::Running(log_state) if log_state.generation == generation => Some((*node, log_state.clone())),
         _ => None,
     };
-    let left: BTreeMap<NodeId, Standing> = replicas.iter().filter_map(standing).collect();
-    let newest =
-        left.values().filter(|standing| standing.voters_at.is_some()).max_by_key(|standing| standing.voters_at);
-    // A replica that knows of no membership belongs to a group that was never heard of: all that are named count.
-    let named = || vec![replicas.keys().copied().collect()];
-    let configs = newest.map_or_else(named, |standing| standing.voters.clone());
-    let answers =
-        |voters: &BTreeSet<NodeId>| voters.iter().filter(|node| left.contains_key(node)).count() * 2 > voters.len();
-    if configs.iter().all(answers) {
-        return Outcome::Majority;
+    let survivors: BTreeMap<NodeId, ReplicaLogState> = replicas.iter().filter_map(log_state).collect();
+    let newest = survivors
+        .values()
+        .filter(|log_state| log_state.voters_at.is_some())
+        .max_by_key(|log_state| log_state.voters_at);
+    // If no survivor has a membership in its log, count all the given replicas as voters.
+    let all_replicas = || vec![replicas.keys().copied().collect()];
+    let configs = newest.map_or_else(all_replicas, |log_state| log_state.voters.clone());
+    let has_quorum = |voters: &BTreeSet<NodeId>| {
+        voters.iter().filter(|node| survivors.contains_key(node)).count() * 2 > voters.len()
+    };
+    if configs.iter().all(has_quorum) {
+        return RecoveryAssessment::HasQuorum;
     }
-    let undecided = |(node, replica): (&NodeId, &Replica)| {
-        (!matches!(replica, Replica::Silent) && !left.contains_key(node)).then_some(*node)
+    let undecided = |(node, replica): (&NodeId, &ReplicaProbe)| {
+        (!matches!(replica, ReplicaProbe::Unresponsive) && !survivors.contains_key(node)).then_some(*node)
     };
     if let Some(node) = replicas.iter().find_map(undecided) {
-        return Outcome::Undecided(node);
+        return RecoveryAssessment::Undecided(node);
     }
-    let with_log = left.iter().filter_map(|(node, standing)| Some((standing.last?, standing.applied, *node)));
+    let with_log = survivors.iter().filter_map(|(node, log_state)| Some((log_state.last?, log_state.applied, *node)));
     let Some((last, _, node)) =
         with_log.max_by_key(|(last, applied, node)| (*last, *applied, std::cmp::Reverse(*node)))
     else {
-        return Outcome::Nothing;
+        return RecoveryAssessment::NoSurvivor;
     };
-    let lost = replicas.iter().filter(|(_, replica)| **replica == Replica::Silent).map(|(node, _)| *node).collect();
-    Outcome::From(Survivor { shard, node, last, generation }, lost)
+    let lost =
+        replicas.iter().filter(|(_, replica)| **replica == ReplicaProbe::Unresponsive).map(|(node, _)| *node).collect();
+    RecoveryAssessment::Recoverable(Survivor { shard, node, last, generation }, lost)
 }
 
 #[cfg(test)]
@@ -88,96 +93,126 @@ mod tests {
 
     const SHARD: ShardId = ShardId(3);
 
-    fn at(term: u64, index: u64) -> Position {
+    fn position(term: u64, index: u64) -> Position {
         Position { term, index }
     }
 
-    fn runs(last: Position, voters: &[&[NodeId]]) -> Replica {
-        Replica::Runs(Standing {
+    fn running(last: Position, voters: &[&[NodeId]]) -> ReplicaProbe {
+        ReplicaProbe::Running(ReplicaLogState {
             last: Some(last),
             applied: None,
             voters: voters.iter().map(|set| set.iter().copied().collect()).collect(),
-            voters_at: Some(at(1, 0)),
+            voters_at: Some(position(1, 0)),
             generation: 0,
         })
     }
 
-    fn of(replicas: &[(NodeId, Replica)]) -> Outcome {
+    fn assess_replicas(replicas: &[(NodeId, ReplicaProbe)]) -> RecoveryAssessment {
         assess(SHARD, &replicas.iter().cloned().collect(), 0)
     }
 
-    const THREE: &[&[NodeId]] = &[&[1, 2, 3]];
+    const THREE_VOTERS: &[&[NodeId]] = &[&[1, 2, 3]];
 
     #[test]
-    fn one_of_three_goes_on_and_two_of_three_need_not() {
-        let one = [(1, runs(at(2, 9), THREE)), (2, Replica::Silent), (3, Replica::Silent)];
-        let survivor = Survivor { shard: SHARD, node: 1, last: at(2, 9), generation: 0 };
-        assert_eq!(of(&one), Outcome::From(survivor, [2, 3].into()));
-        let two = [(1, runs(at(2, 9), THREE)), (2, runs(at(2, 9), THREE)), (3, Replica::Silent)];
-        assert_eq!(of(&two), Outcome::Majority);
-        assert_eq!(of(&[(1, Replica::Silent), (2, Replica::Silent)]), Outcome::Nothing);
+    fn one_survivor_of_three_needs_recovery_and_two_do_not() {
+        let one = [
+            (1, running(position(2, 9), THREE_VOTERS)),
+            (2, ReplicaProbe::Unresponsive),
+            (3, ReplicaProbe::Unresponsive),
+        ];
+        let survivor = Survivor { shard: SHARD, node: 1, last: position(2, 9), generation: 0 };
+        assert_eq!(assess_replicas(&one), RecoveryAssessment::Recoverable(survivor, [2, 3].into()));
+        let two = [
+            (1, running(position(2, 9), THREE_VOTERS)),
+            (2, running(position(2, 9), THREE_VOTERS)),
+            (3, ReplicaProbe::Unresponsive),
+        ];
+        assert_eq!(assess_replicas(&two), RecoveryAssessment::HasQuorum);
+        assert_eq!(
+            assess_replicas(&[(1, ReplicaProbe::Unresponsive), (2, ReplicaProbe::Unresponsive)]),
+            RecoveryAssessment::NoSurvivor
+        );
     }
 
     #[test]
-    fn a_node_that_answers_without_its_replica_is_not_lost() {
-        let replicas = [(1, runs(at(2, 9), THREE)), (2, Replica::Stopped), (3, Replica::Silent)];
-        assert_eq!(of(&replicas), Outcome::Undecided(2));
-        // Nor is one that has yet to follow an earlier recovery.
-        let replicas = replicas.into_iter().map(|(node, _)| (node, runs(at(2, 9), THREE))).collect();
-        assert_eq!(assess(SHARD, &replicas, 1), Outcome::Undecided(1));
+    fn responsive_node_with_stopped_replica_is_not_lost() {
+        let replicas =
+            [(1, running(position(2, 9), THREE_VOTERS)), (2, ReplicaProbe::Stopped), (3, ReplicaProbe::Unresponsive)];
+        assert_eq!(assess_replicas(&replicas), RecoveryAssessment::Undecided(2));
+        // A replica that has not caught up with an earlier recovery is not lost either.
+        let replicas = replicas.into_iter().map(|(node, _)| (node, running(position(2, 9), THREE_VOTERS))).collect();
+        assert_eq!(assess(SHARD, &replicas, 1), RecoveryAssessment::Undecided(1));
     }
 
     #[test]
-    fn of_several_that_are_left_the_newest_log_goes_on() {
+    fn survivor_with_newest_log_is_chosen() {
         let five: &[&[NodeId]] = &[&[1, 2, 3, 4, 5]];
-        let lost = [(3, Replica::Silent), (4, Replica::Silent), (5, Replica::Silent)];
-        for (first, second, node) in [(at(2, 90), at(3, 4), 2), (at(3, 5), at(3, 4), 1), (at(3, 4), at(3, 4), 1)] {
-            let mut replicas = vec![(1, runs(first, five)), (2, runs(second, five))];
+        let lost = [(3, ReplicaProbe::Unresponsive), (4, ReplicaProbe::Unresponsive), (5, ReplicaProbe::Unresponsive)];
+        for (first, second, node) in [
+            (position(2, 90), position(3, 4), 2),
+            (position(3, 5), position(3, 4), 1),
+            (position(3, 4), position(3, 4), 1),
+        ] {
+            let mut replicas = vec![(1, running(first, five)), (2, running(second, five))];
             replicas.extend(lost.clone());
-            assert!(matches!(of(&replicas), Outcome::From(survivor, _) if survivor.node == node));
+            assert!(
+                matches!(assess_replicas(&replicas), RecoveryAssessment::Recoverable(survivor, _) if survivor.node == node)
+            );
         }
     }
 
     #[test]
-    fn a_move_that_was_under_way_counts_by_the_groups_own_voters() {
-        // The group has replaced node 3 by node 4 already; the catalog does not say so yet.
+    fn quorum_during_move_uses_raft_membership() {
+        // The group has already replaced node 3 with node 4, but the catalog has not been updated yet.
         let moved: &[&[NodeId]] = &[&[1, 2, 4]];
-        let left = [(1, Replica::Silent), (2, runs(at(2, 9), moved)), (3, Replica::Silent), (4, runs(at(2, 8), moved))];
-        assert_eq!(of(&left), Outcome::Majority);
+        let replicas = [
+            (1, ReplicaProbe::Unresponsive),
+            (2, running(position(2, 9), moved)),
+            (3, ReplicaProbe::Unresponsive),
+            (4, running(position(2, 8), moved)),
+        ];
+        assert_eq!(assess_replicas(&replicas), RecoveryAssessment::HasQuorum);
         let joint: &[&[NodeId]] = &[&[1, 2, 3], &[1, 2, 4]];
-        let left = [(1, Replica::Silent), (2, runs(at(2, 9), joint)), (3, Replica::Silent), (4, runs(at(2, 8), joint))];
-        assert!(matches!(of(&left), Outcome::From(survivor, _) if survivor.node == 2));
+        let replicas = [
+            (1, ReplicaProbe::Unresponsive),
+            (2, running(position(2, 9), joint)),
+            (3, ReplicaProbe::Unresponsive),
+            (4, running(position(2, 8), joint)),
+        ];
+        assert!(
+            matches!(assess_replicas(&replicas), RecoveryAssessment::Recoverable(survivor, _) if survivor.node == 2)
+        );
     }
 
     proptest! {
-        /// Whatever is left: a shard with a majority is never recovered, and one that is goes on from a newest log, without
-        /// exactly those who are silent.
+        /// For any set of survivors: a shard with a quorum is never recovered, and a recovery uses the newest log and
+        /// drops exactly the unresponsive nodes.
         #[test]
-        fn the_newest_log_goes_on_and_only_without_a_majority(
+        fn recovers_from_newest_log_only_without_quorum(
             states in proptest::collection::vec(proptest::option::of((1u64..4, 0u64..6)), 1..8),
         ) {
             let voters: BTreeSet<NodeId> = (1..).take(states.len()).collect();
-            let standing = |(term, index): (u64, u64)| Replica::Runs(Standing {
-                last: Some(at(term, index)),
+            let log_state = |(term, index): (u64, u64)| ReplicaProbe::Running(ReplicaLogState {
+                last: Some(position(term, index)),
                 applied: None,
                 voters: vec![voters.clone()],
-                voters_at: Some(at(0, 0)),
+                voters_at: Some(position(0, 0)),
                 generation: 0,
             });
-            let replicas: BTreeMap<NodeId, Replica> = (1..)
+            let replicas: BTreeMap<NodeId, ReplicaProbe> = (1..)
                 .zip(&states)
-                .map(|(node, state)| (node, state.map_or(Replica::Silent, standing)))
+                .map(|(node, state)| (node, state.map_or(ReplicaProbe::Unresponsive, log_state)))
                 .collect();
-            let left = states.iter().flatten().count();
+            let survivors = states.iter().flatten().count();
             match assess(SHARD, &replicas, 0) {
-                Outcome::Majority => prop_assert!(left * 2 > states.len()),
-                Outcome::Nothing => prop_assert_eq!(left, 0),
-                Outcome::Undecided(node) => prop_assert!(false, "node {} is not undecided", node),
-                Outcome::From(survivor, lost) => {
-                    prop_assert!(left * 2 <= states.len());
-                    prop_assert_eq!(lost.len(), states.len() - left);
+                RecoveryAssessment::HasQuorum => prop_assert!(survivors * 2 > states.len()),
+                RecoveryAssessment::NoSurvivor => prop_assert_eq!(survivors, 0),
+                RecoveryAssessment::Undecided(node) => prop_assert!(false, "node {} is not undecided", node),
+                RecoveryAssessment::Recoverable(survivor, lost) => {
+                    prop_assert!(survivors * 2 <= states.len());
+                    prop_assert_eq!(lost.len(), states.len() - survivors);
                     prop_assert!(!lost.contains(&survivor.node));
-                    let newest = states.iter().flatten().map(|(term, index)| at(*term, *index)).max();
+                    let newest = states.iter().flatten().map(|(term, index)| position(*term, *index)).max();
                     prop_assert_eq!(Some(survivor.last), newest);
                 }
             }

@@ -1,108 +1,120 @@
-//! The next safe step for a node that has found damage in its data.
+//! Decides the next safe step in repairing a node that has reported corrupt data.
 //!
-//! It is let go when nobody needs it: so many nodes at a time, and only while each of its shards has a majority without
-//! it. It comes back under another id, which is given all that it held; then the old id is retired. Nothing is
-//! remembered between steps but what the catalog says.
+//! The node may discard its data only while each of its shards has a quorum without it, and only a limited number of
+//! nodes are repaired concurrently. It rejoins under a new ID (its successor), which receives all its replicas, and
+//! then the old ID is retired. The catalog is the only state kept between steps.
 
 use std::collections::BTreeSet;
 use std::fmt;
 
-use super::lead::Led;
-use crate::catalog::{Catalog, Duty, Move, Node, Repair};
+use super::lead::ShardLeadership;
+use crate::catalog::{Catalog, Move, Node, NodeMode, RepairState};
 use crate::ids::{NodeId, ShardId};
 
-/// What to do next about a damaged node.
+/// The next action in a node's repair.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Step {
+pub enum RepairStep {
     /// Nothing can be done now.
-    Wait(Waiting),
-    /// Let it give its data up.
+    Wait(RepairBlocker),
+    /// Allow the node to discard its data.
     Grant,
-    /// Have its successor hold what it held.
+    /// Move the node's replicas to its successor.
     Move(Vec<Move>),
-    /// Nothing is placed on it any more: let it go for good.
+    /// Retire the old node ID, which has no replicas left.
     Retire,
 }
 
-/// What the repair of a node waits for.
+/// What a node's repair is waiting for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Waiting {
-    /// Damaged nodes are not replaced by themselves here.
-    Off,
-    /// Another node is being replaced.
-    Turn(NodeId),
-    /// A plan is being carried out.
+pub enum RepairBlocker {
+    /// Automatic repair is disabled.
+    Disabled,
+    /// The concurrency limit is reached, and this other node is being replaced.
+    OtherRepair(NodeId),
+    /// A plan is in progress.
     Plan,
-    /// Without it a shard would have no majority of whole replicas.
-    Majority(ShardId),
-    /// It was let go and has not come back yet.
+    /// This shard would have no quorum of healthy replicas without the node.
+    Quorum(ShardId),
+    /// The repair was granted, but the node has not rejoined yet.
     Successor,
-    /// Its successor holds what is left already, or takes no replicas: somebody has to plan.
-    Place,
+    /// The successor already has the remaining shards, or accepts no replicas. An operator must plan the moves.
+    ManualPlan,
 }
 
-/// The next step for a damaged node; nothing if the catalog knows of no damage. `led` are the shards that are led, and
-/// who could lead them; `at_once` bounds how many nodes are replaced at a time, 0 for none.
-pub fn next(catalog: &Catalog, node: NodeId, led: &[Led], at_once: usize) -> Option<Step> {
+/// Returns the next repair step, or `None` if `node` has not reported corruption. `leaders` covers the shards that have
+/// a leader. `max_concurrent` limits concurrent repairs, and 0 disables them.
+pub fn next_step(
+    catalog: &Catalog,
+    node: NodeId,
+    leaders: &[ShardLeadership],
+    max_concurrent: usize,
+) -> Option<RepairStep> {
     let repair = *catalog.moves.repairs.get(&node)?;
-    let held: Vec<ShardId> = catalog.shard_map.shards_of(node).collect();
+    let shards: Vec<ShardId> = catalog.shard_map.shards_of(node).collect();
     let plan = catalog.moves.plan.as_ref();
     Some(match repair {
-        Repair::Waiting => match hindrance(catalog, node, &held, led, at_once) {
-            Some(waiting) => Step::Wait(waiting),
-            None => Step::Grant,
+        RepairState::Waiting => match grant_blocker(catalog, node, &shards, leaders, max_concurrent) {
+            Some(blocker) => RepairStep::Wait(blocker),
+            None => RepairStep::Grant,
         },
-        _ if plan.is_some() => Step::Wait(Waiting::Plan),
-        _ if held.is_empty() => Step::Retire,
-        Repair::Granted => Step::Wait(Waiting::Successor),
-        Repair::Succeeded(by) => match moves(catalog, node, by, &held) {
-            moves if moves.is_empty() => Step::Wait(Waiting::Place),
-            moves => Step::Move(moves),
+        _ if plan.is_some() => RepairStep::Wait(RepairBlocker::Plan),
+        _ if shards.is_empty() => RepairStep::Retire,
+        RepairState::Granted => RepairStep::Wait(RepairBlocker::Successor),
+        RepairState::Succeeded(successor) => match moves_to_successor(catalog, node, successor, &shards) {
+            moves if moves.is_empty() => RepairStep::Wait(RepairBlocker::ManualPlan),
+            moves => RepairStep::Move(moves),
         },
     })
 }
 
-/// Why a node may not give its data up now.
-fn hindrance(catalog: &Catalog, node: NodeId, held: &[ShardId], led: &[Led], at_once: usize) -> Option<Waiting> {
-    if at_once == 0 {
-        return Some(Waiting::Off);
+/// Returns the reason why `node` may not discard its data yet, if any.
+fn grant_blocker(
+    catalog: &Catalog,
+    node: NodeId,
+    shards: &[ShardId],
+    leaders: &[ShardLeadership],
+    max_concurrent: usize,
+) -> Option<RepairBlocker> {
+    if max_concurrent == 0 {
+        return Some(RepairBlocker::Disabled);
     }
     let repairs = &catalog.moves.repairs;
-    let mut others = repairs.iter().filter(|(_, repair)| **repair != Repair::Waiting).map(|(other, _)| *other);
-    if let Some(last) = others.nth(at_once - 1) {
-        return Some(Waiting::Turn(last));
+    let mut others = repairs.iter().filter(|(_, repair)| **repair != RepairState::Waiting).map(|(other, _)| *other);
+    if let Some(last) = others.nth(max_concurrent - 1) {
+        return Some(RepairBlocker::OtherRepair(last));
     }
-    // A move to it would wait for ever, and one from it needs nobody's help.
+    // After the grant, a move to this node would never finish. A move away from it needs no repair.
     if catalog.moves.plan.is_some() {
-        return Some(Waiting::Plan);
+        return Some(RepairBlocker::Plan);
     }
     let is_safe = |shard: &ShardId| {
         let replicas: BTreeSet<NodeId> = catalog.shard_map.replicas(*shard).iter().copied().collect();
-        let able = led.iter().find(|led| led.shard == *shard).map(|led| &led.able);
-        // Who has found damage too is no help: what it cannot read may be what this one still can.
-        let whole = |other: &&NodeId| replicas.contains(other) && !repairs.contains_key(other);
-        able.is_some_and(|able| able.iter().filter(whole).count() > replicas.len() / 2)
+        let eligible = leaders.iter().find(|leaders| leaders.shard == *shard).map(|leaders| &leaders.eligible);
+        // Other corrupt nodes do not count: this node may have the only readable copy of the data they lost.
+        let is_healthy = |other: &&NodeId| replicas.contains(other) && !repairs.contains_key(other);
+        eligible.is_some_and(|eligible| eligible.iter().filter(is_healthy).count() > replicas.len() / 2)
     };
-    debug_assert!(repairs.contains_key(&node), "it does not count itself");
-    held.iter().find(|shard| !is_safe(shard)).map(|shard| Waiting::Majority(*shard))
+    debug_assert!(repairs.contains_key(&node), "the node must not count as healthy");
+    shards.iter().find(|shard| !is_safe(shard)).map(|shard| RepairBlocker::Quorum(*shard))
 }
 
-/// What a node held goes to its successor, as far as that takes it.
-fn moves(catalog: &Catalog, old: NodeId, new: NodeId, held: &[ShardId]) -> Vec<Move> {
-    let takes = catalog.nodes.get(&new).is_some_and(Node::is_reachable) && catalog.duty(new) == Duty::Serving;
-    let free = held.iter().filter(|shard| takes && !catalog.shard_map.replicas(**shard).contains(&new));
-    free.map(|shard| Move { shard: *shard, to: new, from: old }).collect()
+/// Returns a move from `old` to its successor `new` for each shard that the successor can accept.
+fn moves_to_successor(catalog: &Catalog, old: NodeId, new: NodeId, shards: &[ShardId]) -> Vec<Move> {
+    let accepts_replicas =
+        catalog.nodes.get(&new).is_some_and(Node::is_reachable) && catalog.node_mode(new) == NodeMode::Serving;
+    let movable = shards.iter().filter(|shard| accepts_replicas && !catalog.shard_map.replicas(**shard).contains(&new));
+    movable.map(|shard| Move { shard: *shard, to: new, from: old }).collect()
 }
 
-impl fmt::Display for Waiting {
+impl fmt::Display for RepairBlocker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Off => f.write_str("automatic replacement of damaged nodes is disabled (repairs_at_once is 0)"),
-            Self::Turn(node) => write!(f, "node {node} is being replaced"),
+            Self::Disabled => f.write_str("automatic replacement of damaged nodes is disabled (repairs_at_once is 0)"),
+            Self::OtherRepair(node) => write!(f, "node {node} is being replaced"),
             Self::Plan => f.write_str("a plan is in progress"),
-            Self::Majority(shard) => write!(f, "shard {shard} has no quorum of undamaged replicas without this node"),
+            Self::Quorum(shard) => write!(f, "shard {shard} has no quorum of undamaged replicas without this node"),
             Self::Successor => f.write_str("the node has not yet rejoined without its data"),
-            Self::Place => f.write_str("the replacement node cannot accept the remaining replicas"),
+            Self::ManualPlan => f.write_str("the replacement node cannot accept the remaining replicas"),
         }
     }
 }
@@ -110,99 +122,101 @@ impl fmt::Display for Waiting {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::catalog::{Change, Decision, Founding, NodeAddresses, Purpose, ShardMap};
+    use crate::catalog::{BootstrapConfig, Change, Decision, NodeAddresses, PlanInfo, ShardMap};
     use crate::ids::RequestId;
 
-    /// Two shards on nodes 1, 2, 3; node 4 holds nothing.
+    /// Two shards on nodes 1, 2 and 3. Node 4 has no replicas.
     fn catalog() -> Catalog {
         let mut catalog = Catalog::default();
-        let founding = Founding { cluster: 1, log_key: [0; 32], shards: 2, replication: 3, initial_nodes: 3 };
-        change(&mut catalog, Change::Found(founding));
+        let config = BootstrapConfig { cluster: 1, log_key: [0; 32], shards: 2, replication: 3, initial_nodes: 3 };
+        apply(&mut catalog, Change::Bootstrap(config));
         for node in 1..=4u128 {
             let addresses = NodeAddresses { service: format!("n{node}:1"), raft: format!("n{node}:2") };
-            change(
+            apply(
                 &mut catalog,
-                Change::RegisterNode { incarnation: node, addresses, zone: String::new(), runs: Default::default() },
+                Change::RegisterNode { incarnation: node, addresses, zone: String::new(), release: Default::default() },
             );
         }
-        change(&mut catalog, Change::PlaceShards(ShardMap { replicas: vec![vec![1, 2, 3]; 2] }));
+        apply(&mut catalog, Change::PlaceShards(ShardMap { replicas: vec![vec![1, 2, 3]; 2] }));
         catalog
     }
 
-    fn change(catalog: &mut Catalog, change: Change) {
+    fn apply(catalog: &mut Catalog, change: Change) {
         let decision = catalog.apply(change);
         assert!(!matches!(decision, Decision::Refused(_)), "{decision:?}");
     }
 
-    fn damaged(catalog: &mut Catalog, node: NodeId) {
-        change(catalog, Change::ReportDamage { incarnation: u128::from(node) });
+    fn report_corruption(catalog: &mut Catalog, node: NodeId) {
+        apply(catalog, Change::ReportDamage { incarnation: u128::from(node) });
     }
 
-    fn led(able: [&[NodeId]; 2]) -> Vec<Led> {
-        let one = |(shard, able): (u32, &&[NodeId])| Led {
+    fn leaders(eligible: [&[NodeId]; 2]) -> Vec<ShardLeadership> {
+        let leadership = |(shard, eligible): (u32, &&[NodeId])| ShardLeadership {
             shard: ShardId(shard),
-            leader: able[0],
-            able: able.iter().copied().collect(),
+            leader: eligible[0],
+            eligible: eligible.iter().copied().collect(),
         };
-        (0..).zip(&able).map(one).collect()
+        (0..).zip(&eligible).map(leadership).collect()
     }
 
     #[test]
-    fn a_node_is_let_go_only_while_a_majority_of_each_shard_is_whole_without_it() {
+    fn repair_requires_healthy_quorum_in_every_shard() {
         let mut catalog = catalog();
-        let all = led([&[1, 2, 3], &[2, 1]]);
-        assert_eq!(next(&catalog, 3, &all, 1), None);
-        damaged(&mut catalog, 3);
-        assert_eq!(next(&catalog, 3, &all, 1), Some(Step::Grant));
-        let majority = |shard| Some(Step::Wait(Waiting::Majority(ShardId(shard))));
-        assert_eq!(next(&catalog, 3, &led([&[1, 2, 3], &[2, 3]]), 1), majority(1), "node 1 is missing");
-        assert_eq!(next(&catalog, 3, &all[..1], 1), majority(1), "nobody leads shard 1");
-        assert_eq!(next(&catalog, 3, &led([&[1, 3, 4], &[1, 2]]), 1), majority(0), "node 4 is no voter");
-        damaged(&mut catalog, 2);
-        assert_eq!(next(&catalog, 3, &all, 1), majority(0), "node 2 is damaged too");
+        let all = leaders([&[1, 2, 3], &[2, 1]]);
+        assert_eq!(next_step(&catalog, 3, &all, 1), None);
+        report_corruption(&mut catalog, 3);
+        assert_eq!(next_step(&catalog, 3, &all, 1), Some(RepairStep::Grant));
+        let no_quorum = |shard| Some(RepairStep::Wait(RepairBlocker::Quorum(ShardId(shard))));
+        assert_eq!(next_step(&catalog, 3, &leaders([&[1, 2, 3], &[2, 3]]), 1), no_quorum(1), "node 1 is missing");
+        assert_eq!(next_step(&catalog, 3, &all[..1], 1), no_quorum(1), "shard 1 has no leader");
+        assert_eq!(next_step(&catalog, 3, &leaders([&[1, 3, 4], &[1, 2]]), 1), no_quorum(0), "node 4 is not a voter");
+        report_corruption(&mut catalog, 2);
+        assert_eq!(next_step(&catalog, 3, &all, 1), no_quorum(0), "node 2 is corrupt too");
     }
 
     #[test]
-    fn so_many_are_replaced_at_a_time_and_none_while_a_plan_is_carried_out() {
+    fn concurrent_repairs_are_limited() {
         let mut catalog = catalog();
-        damaged(&mut catalog, 3);
-        damaged(&mut catalog, 4);
-        change(&mut catalog, Change::GrantRepair { node: 4 });
-        let all = led([&[1, 2], &[1, 2]]);
-        assert_eq!(next(&catalog, 3, &all, 1), Some(Step::Wait(Waiting::Turn(4))));
-        assert_eq!(next(&catalog, 3, &all, 2), Some(Step::Grant));
-        assert_eq!(next(&catalog, 3, &all, 0), Some(Step::Wait(Waiting::Off)));
-        // It held nothing, so nobody waits for it.
-        assert_eq!(next(&catalog, 4, &all, 1), Some(Step::Retire));
+        report_corruption(&mut catalog, 3);
+        report_corruption(&mut catalog, 4);
+        apply(&mut catalog, Change::GrantRepair { node: 4 });
+        let all = leaders([&[1, 2], &[1, 2]]);
+        assert_eq!(next_step(&catalog, 3, &all, 1), Some(RepairStep::Wait(RepairBlocker::OtherRepair(4))));
+        assert_eq!(next_step(&catalog, 3, &all, 2), Some(RepairStep::Grant));
+        assert_eq!(next_step(&catalog, 3, &all, 0), Some(RepairStep::Wait(RepairBlocker::Disabled)));
+        // Node 4 had no replicas, so it is retired without waiting for a successor.
+        assert_eq!(next_step(&catalog, 4, &all, 1), Some(RepairStep::Retire));
     }
 
     #[test]
-    fn all_that_it_held_goes_to_its_successor_and_then_it_is_retired() {
+    fn replicas_move_to_successor_before_retirement() {
         let mut catalog = catalog();
-        damaged(&mut catalog, 3);
-        change(&mut catalog, Change::GrantRepair { node: 3 });
-        assert_eq!(next(&catalog, 3, &[], 1), Some(Step::Wait(Waiting::Successor)));
-        change(&mut catalog, Change::Succeed { damaged: 3, incarnation: 4 });
-        let Some(Step::Move(moves)) = next(&catalog, 3, &[], 1) else { panic!("it has come back") };
+        report_corruption(&mut catalog, 3);
+        apply(&mut catalog, Change::GrantRepair { node: 3 });
+        assert_eq!(next_step(&catalog, 3, &[], 1), Some(RepairStep::Wait(RepairBlocker::Successor)));
+        apply(&mut catalog, Change::RecordSuccessor { damaged: 3, incarnation: 4 });
+        let Some(RepairStep::Move(moves)) = next_step(&catalog, 3, &[], 1) else {
+            panic!("expected moves to the successor")
+        };
         assert_eq!(moves, [0, 1].map(|shard| Move { shard: ShardId(shard), to: 4, from: 3 }));
-        let purpose = Purpose { why: "test".into(), throttle: 0, made_ms: 1 };
-        change(&mut catalog, Change::AdoptPlan { id: RequestId(1), purpose, moves: moves.clone() });
-        assert_eq!(next(&catalog, 3, &[], 1), Some(Step::Wait(Waiting::Plan)));
+        let purpose = PlanInfo { reason: "test".into(), throttle: 0, made_ms: 1 };
+        apply(&mut catalog, Change::AdoptPlan { id: RequestId(1), purpose, moves: moves.clone() });
+        assert_eq!(next_step(&catalog, 3, &[], 1), Some(RepairStep::Wait(RepairBlocker::Plan)));
         for step in moves {
-            change(&mut catalog, Change::FinishMove { plan: RequestId(1), step, now_ms: 2 });
+            apply(&mut catalog, Change::FinishMove { plan: RequestId(1), step, now_ms: 2 });
         }
-        assert_eq!(next(&catalog, 3, &[], 1), Some(Step::Retire));
-        change(&mut catalog, Change::RetireNode { node: 3 });
-        assert_eq!(next(&catalog, 3, &[], 1), None);
+        assert_eq!(next_step(&catalog, 3, &[], 1), Some(RepairStep::Retire));
+        apply(&mut catalog, Change::RetireNode { node: 3 });
+        assert_eq!(next_step(&catalog, 3, &[], 1), None);
     }
 
     #[test]
-    fn a_successor_that_takes_nothing_is_for_people_to_see() {
+    fn ineligible_successor_needs_manual_plan() {
         let mut catalog = catalog();
-        damaged(&mut catalog, 3);
-        change(&mut catalog, Change::GrantRepair { node: 3 });
-        change(&mut catalog, Change::Succeed { damaged: 3, incarnation: 4 });
-        change(&mut catalog, Change::SetDuty { node: 4, duty: Duty::Draining });
-        assert_eq!(next(&catalog, 3, &[], 1), Some(Step::Wait(Waiting::Place)));
+        report_corruption(&mut catalog, 3);
+        apply(&mut catalog, Change::GrantRepair { node: 3 });
+        apply(&mut catalog, Change::RecordSuccessor { damaged: 3, incarnation: 4 });
+        apply(&mut catalog, Change::SetNodeMode { node: 4, mode: NodeMode::Draining });
+        assert_eq!(next_step(&catalog, 3, &[], 1), Some(RepairStep::Wait(RepairBlocker::ManualPlan)));
     }
 }

@@ -1,126 +1,132 @@
-//! The next safe step of one move, from what the shard's group and the new node say of themselves.
+//! Decides the next safe step of one replica move, from the status of the shard's Raft group and of the target node.
 //!
-//! Nothing is remembered between steps: whoever carries a plan out may die after any of them, and the next one sees
-//! from the group's membership how far it is. Each step that changes the membership names the membership that it was
-//! decided on, so of two that overlap one is refused.
+//! No state is kept between steps. The process that executes a plan may crash after any step, and its successor infers
+//! the progress from the group's membership. Each membership change names the membership that it was based on, so one
+//! of two concurrent changes is rejected.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::catalog::Move;
 use crate::ids::{NodeId, Position};
 
-/// How far the log of a replica may be behind its leader's when it is given a vote, in entries.
-const NEAR: u64 = 64;
+/// The maximum number of log entries that a learner may lag behind the leader when it is promoted to voter.
+const MAX_PROMOTION_LAG: u64 = 64;
 
-/// A group, as its leader sees it.
+/// The status of a shard's Raft group, as reported by its leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Group {
-    /// Who leads.
+pub struct GroupState {
+    /// The current leader.
     pub leader: NodeId,
-    /// Voters: one set, or two while they change.
+    /// One set of voters, or two during joint consensus.
     pub voters: Vec<BTreeSet<NodeId>>,
     /// Replicas that receive the log and do not vote.
     pub learners: BTreeSet<NodeId>,
-    /// The membership is committed.
+    /// Whether this membership is committed.
     pub committed: bool,
     /// Last entry of the leader's log.
     pub last: Option<Position>,
-    /// How far the log of each other replica agrees with it.
+    /// The last entry known to be replicated to each other replica.
     pub matched: BTreeMap<NodeId, Option<Position>>,
 }
 
-/// The node that takes the replica, as it says itself.
+/// The status reported by the node that receives the replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Taker {
-    /// The replica runs there, by a catalog that has this move or a newer one.
-    pub runs: bool,
-    /// It has the versions that checks are judged by.
+pub struct MoveTarget {
+    /// Whether the node runs the replica, based on a catalog revision that includes this move.
+    pub is_running: bool,
+    /// Whether the replica has loaded the active list versions, which it needs to serve checks.
     pub has_view: bool,
 }
 
-/// What to do next.
+/// The next action in a replica move.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Step {
+pub enum MoveStep {
     /// Nothing can be done now.
-    Wait(Waiting),
-    /// Have the group send its log and state to the new replica.
+    Wait(MoveBlocker),
+    /// Add the new replica as a learner, so that it receives the log and state.
     AddLearner,
-    /// Give the leadership to this voter: the one who leads gives its replica up.
+    /// Transfer leadership to this voter, because the leader's replica is the one being removed.
     Transfer(NodeId),
-    /// Let these vote from now on.
+    /// Change the voters to this set.
     SetVoters(BTreeSet<NodeId>),
-    /// Finish a change of voters that whoever began it left half done.
+    /// Complete a membership change that was interrupted in joint consensus.
     FinishJoint,
-    /// Take the new replica back.
+    /// Remove the new replica, to roll back a canceled move.
     RemoveLearner,
-    /// The group is as the move wants it: say so in the catalog.
+    /// The group has the target membership. Mark the move as finished in the catalog.
     Finish,
-    /// The group is as it was before the move, which was cancelled: say so in the catalog.
+    /// The move was canceled and the group has its original membership. Drop the move from the catalog.
     Drop,
 }
 
-/// What a move waits for.
+/// What a move is waiting for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Waiting {
-    /// Nobody leads the group, or its leader does not answer.
+pub enum MoveBlocker {
+    /// The group has no leader, or the leader does not respond.
     Leader,
     /// The membership is not committed yet.
     Commit,
-    /// The new replica does not run yet.
+    /// The new replica is not running yet.
     Start,
     /// The new replica is catching up.
     CatchUp,
-    /// The new replica makes the versions resident.
+    /// The new replica is loading the active list versions into memory.
     View,
-    /// The group's voters are not those that the catalog names, nor those that the move wants.
-    Strange,
+    /// The group's voters match neither the catalog nor the result of the move.
+    UnexpectedVoters,
 }
 
-/// The next step of a move, given the replicas that the catalog names. `cancelled`: it is to be taken back, if that is
-/// still possible.
-pub fn next(step: &Move, replicas: &[NodeId], group: Option<&Group>, taker: Taker, cancelled: bool) -> Step {
-    let Some(group) = group else { return Step::Wait(Waiting::Leader) };
+/// Returns the next step of a move. `replicas` are the shard's replicas in the catalog. A `canceled` move is rolled
+/// back if that is still possible.
+pub fn next_step(
+    planned: &Move,
+    replicas: &[NodeId],
+    group: Option<&GroupState>,
+    target: MoveTarget,
+    canceled: bool,
+) -> MoveStep {
+    let Some(group) = group else { return MoveStep::Wait(MoveBlocker::Leader) };
     let before: BTreeSet<NodeId> = replicas.iter().copied().collect();
     let mut after = before.clone();
-    after.remove(&step.from);
-    after.insert(step.to);
+    after.remove(&planned.from);
+    after.insert(planned.to);
     if !group.committed {
-        return Step::Wait(Waiting::Commit);
+        return MoveStep::Wait(MoveBlocker::Commit);
     }
     let [voters] = group.voters.as_slice() else {
-        return Step::FinishJoint;
+        return MoveStep::FinishJoint;
     };
     if *voters == after {
-        return Step::Finish;
+        return MoveStep::Finish;
     }
     if *voters != before {
-        return Step::Wait(Waiting::Strange);
+        return MoveStep::Wait(MoveBlocker::UnexpectedVoters);
     }
-    let learns = group.learners.contains(&step.to);
-    if cancelled {
-        return if learns { Step::RemoveLearner } else { Step::Drop };
+    let is_learner = group.learners.contains(&planned.to);
+    if canceled {
+        return if is_learner { MoveStep::RemoveLearner } else { MoveStep::Drop };
     }
-    if !taker.runs {
-        return Step::Wait(Waiting::Start);
+    if !target.is_running {
+        return MoveStep::Wait(MoveBlocker::Start);
     }
-    if !learns {
-        return Step::AddLearner;
+    if !is_learner {
+        return MoveStep::AddLearner;
     }
     let index = |position: Option<Position>| position.map_or(0, |position| position.index);
-    let matched = index(group.matched.get(&step.to).copied().flatten());
-    if matched == 0 || index(group.last).saturating_sub(matched) > NEAR {
-        return Step::Wait(Waiting::CatchUp);
+    let matched = index(group.matched.get(&planned.to).copied().flatten());
+    if matched == 0 || index(group.last).saturating_sub(matched) > MAX_PROMOTION_LAG {
+        return MoveStep::Wait(MoveBlocker::CatchUp);
     }
-    if !taker.has_view {
-        return Step::Wait(Waiting::View);
+    if !target.has_view {
+        return MoveStep::Wait(MoveBlocker::View);
     }
-    if group.leader == step.from {
-        // To the voter that needs least time: it stays a voter all along.
-        let heir = before.iter().filter(|node| **node != step.from);
-        let heir = heir.max_by_key(|node| group.matched.get(node).copied().flatten());
-        return heir.map_or(Step::SetVoters(after), |heir| Step::Transfer(*heir));
+    if group.leader == planned.from {
+        // Pick the most up-to-date of the replicas that stay voters throughout, since it can take over fastest.
+        let successor = before.iter().filter(|node| **node != planned.from);
+        let successor = successor.max_by_key(|node| group.matched.get(node).copied().flatten());
+        return successor.map_or(MoveStep::SetVoters(after), |successor| MoveStep::Transfer(*successor));
     }
-    Step::SetVoters(after)
+    MoveStep::SetVoters(after)
 }
 
 #[cfg(test)]
@@ -128,67 +134,67 @@ mod tests {
     use super::*;
     use crate::ids::ShardId;
 
-    const STEP: Move = Move { shard: ShardId(0), to: 4, from: 3 };
-    const THERE: Taker = Taker { runs: true, has_view: true };
+    const MOVE: Move = Move { shard: ShardId(0), to: 4, from: 3 };
+    const READY: MoveTarget = MoveTarget { is_running: true, has_view: true };
 
-    fn at(index: u64) -> Option<Position> {
+    fn position(index: u64) -> Option<Position> {
         Some(Position { term: 1, index })
     }
 
-    fn group(voters: &[&[NodeId]], learners: &[NodeId]) -> Group {
-        Group {
+    fn group(voters: &[&[NodeId]], learners: &[NodeId]) -> GroupState {
+        GroupState {
             leader: 1,
             voters: voters.iter().map(|set| set.iter().copied().collect()).collect(),
             learners: learners.iter().copied().collect(),
             committed: true,
-            last: at(1_000),
-            matched: [(2, at(1_000)), (3, at(1_000)), (4, at(990))].into(),
+            last: position(1_000),
+            matched: [(2, position(1_000)), (3, position(1_000)), (4, position(990))].into(),
         }
     }
 
-    fn then(group: &Group, taker: Taker, cancelled: bool) -> Step {
-        next(&STEP, &[1, 2, 3], Some(group), taker, cancelled)
+    fn step_for(group: &GroupState, target: MoveTarget, canceled: bool) -> MoveStep {
+        next_step(&MOVE, &[1, 2, 3], Some(group), target, canceled)
     }
 
     #[test]
-    fn a_move_goes_from_learner_over_voter_to_its_end() {
-        let stopped = Taker { runs: false, has_view: false };
-        assert_eq!(then(&group(&[&[1, 2, 3]], &[]), stopped, false), Step::Wait(Waiting::Start));
-        assert_eq!(then(&group(&[&[1, 2, 3]], &[]), THERE, false), Step::AddLearner);
-        let behind = Group { matched: [(4, at(10))].into(), ..group(&[&[1, 2, 3]], &[4]) };
-        assert_eq!(then(&behind, THERE, false), Step::Wait(Waiting::CatchUp));
-        let without = Taker { runs: true, has_view: false };
-        assert_eq!(then(&group(&[&[1, 2, 3]], &[4]), without, false), Step::Wait(Waiting::View));
-        assert_eq!(then(&group(&[&[1, 2, 3]], &[4]), THERE, false), Step::SetVoters([1, 2, 4].into()));
-        assert_eq!(then(&group(&[&[1, 2, 3], &[1, 2, 4]], &[]), THERE, false), Step::FinishJoint);
-        assert_eq!(then(&group(&[&[1, 2, 4]], &[]), THERE, false), Step::Finish);
+    fn move_adds_learner_promotes_it_and_finishes() {
+        let stopped = MoveTarget { is_running: false, has_view: false };
+        assert_eq!(step_for(&group(&[&[1, 2, 3]], &[]), stopped, false), MoveStep::Wait(MoveBlocker::Start));
+        assert_eq!(step_for(&group(&[&[1, 2, 3]], &[]), READY, false), MoveStep::AddLearner);
+        let behind = GroupState { matched: [(4, position(10))].into(), ..group(&[&[1, 2, 3]], &[4]) };
+        assert_eq!(step_for(&behind, READY, false), MoveStep::Wait(MoveBlocker::CatchUp));
+        let loading = MoveTarget { is_running: true, has_view: false };
+        assert_eq!(step_for(&group(&[&[1, 2, 3]], &[4]), loading, false), MoveStep::Wait(MoveBlocker::View));
+        assert_eq!(step_for(&group(&[&[1, 2, 3]], &[4]), READY, false), MoveStep::SetVoters([1, 2, 4].into()));
+        assert_eq!(step_for(&group(&[&[1, 2, 3], &[1, 2, 4]], &[]), READY, false), MoveStep::FinishJoint);
+        assert_eq!(step_for(&group(&[&[1, 2, 4]], &[]), READY, false), MoveStep::Finish);
     }
 
     #[test]
-    fn a_leader_that_leaves_hands_over_first_to_one_that_stays() {
-        let leads = Group { leader: 3, ..group(&[&[1, 2, 3]], &[4]) };
-        assert_eq!(then(&leads, THERE, false), Step::Transfer(2));
+    fn departing_leader_transfers_leadership_first() {
+        let source_leads = GroupState { leader: 3, ..group(&[&[1, 2, 3]], &[4]) };
+        assert_eq!(step_for(&source_leads, READY, false), MoveStep::Transfer(2));
     }
 
     #[test]
-    fn nothing_is_done_to_a_group_that_is_not_settled_or_not_known() {
-        assert_eq!(next(&STEP, &[1, 2, 3], None, THERE, false), Step::Wait(Waiting::Leader));
-        let open = Group { committed: false, ..group(&[&[1, 2, 4]], &[]) };
-        assert_eq!(then(&open, THERE, false), Step::Wait(Waiting::Commit));
-        assert_eq!(then(&group(&[&[1, 2, 5]], &[]), THERE, false), Step::Wait(Waiting::Strange));
+    fn waits_on_unknown_uncommitted_or_unexpected_membership() {
+        assert_eq!(next_step(&MOVE, &[1, 2, 3], None, READY, false), MoveStep::Wait(MoveBlocker::Leader));
+        let uncommitted = GroupState { committed: false, ..group(&[&[1, 2, 4]], &[]) };
+        assert_eq!(step_for(&uncommitted, READY, false), MoveStep::Wait(MoveBlocker::Commit));
+        assert_eq!(step_for(&group(&[&[1, 2, 5]], &[]), READY, false), MoveStep::Wait(MoveBlocker::UnexpectedVoters));
     }
 
     #[test]
-    fn a_cancelled_move_is_taken_back_until_the_new_replica_votes() {
-        assert_eq!(then(&group(&[&[1, 2, 3]], &[4]), THERE, true), Step::RemoveLearner);
-        assert_eq!(then(&group(&[&[1, 2, 3]], &[]), THERE, true), Step::Drop);
-        assert_eq!(then(&group(&[&[1, 2, 3], &[1, 2, 4]], &[]), THERE, true), Step::FinishJoint);
-        assert_eq!(then(&group(&[&[1, 2, 4]], &[]), THERE, true), Step::Finish);
+    fn canceled_move_rolls_back_only_before_promotion() {
+        assert_eq!(step_for(&group(&[&[1, 2, 3]], &[4]), READY, true), MoveStep::RemoveLearner);
+        assert_eq!(step_for(&group(&[&[1, 2, 3]], &[]), READY, true), MoveStep::Drop);
+        assert_eq!(step_for(&group(&[&[1, 2, 3], &[1, 2, 4]], &[]), READY, true), MoveStep::FinishJoint);
+        assert_eq!(step_for(&group(&[&[1, 2, 4]], &[]), READY, true), MoveStep::Finish);
     }
 
     #[test]
-    fn a_replica_that_has_not_answered_at_all_is_not_near() {
-        let silent = Group { last: at(3), matched: BTreeMap::new(), ..group(&[&[1, 2, 3]], &[4]) };
-        assert_eq!(then(&silent, THERE, false), Step::Wait(Waiting::CatchUp));
+    fn learner_that_never_responded_is_not_caught_up() {
+        let unresponsive = GroupState { last: position(3), matched: BTreeMap::new(), ..group(&[&[1, 2, 3]], &[4]) };
+        assert_eq!(step_for(&unresponsive, READY, false), MoveStep::Wait(MoveBlocker::CatchUp));
     }
 }

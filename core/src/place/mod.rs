@@ -1,8 +1,8 @@
-//! Places: which country, and which state or province of it, an area code or calling code belongs to.
+//! Maps area codes and country calling codes ("areas") to jurisdictions ("places"): countries, states and provinces.
 //!
-//! The table is made from a maintained source (`tools/areas.py`). It can be older than an area code, so there are
-//! three answers: an area is known to lie in a place, or to lie elsewhere, or neither. Whatever leads to CLEAR asks for
-//! the first.
+//! `tools/areas.py` generates the table from a maintained source. An area code can be newer than the table, so a lookup
+//! has three results: known to be inside a jurisdiction, known to be outside it, or unknown. Any decision that leads to
+//! CLEAR requires the first.
 
 mod names;
 mod regions;
@@ -13,7 +13,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::regions::{BadRegion, Regions, in_words, jurisdiction};
+pub use self::regions::{RegionError, Regions, jurisdiction, summarize_areas};
 use self::table::TABLE;
 use crate::area::Area;
 use crate::registry::{RegistryKind, Settings};
@@ -21,113 +21,114 @@ use crate::registry::{RegistryKind, Settings};
 /// A country, or a state or province of one: `US`, `CA`, `US-TX`, `CA-ON` (ISO 3166).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub struct Place {
+pub struct Jurisdiction {
     country: [u8; 2],
-    /// Zeros for the whole country.
+    /// The state or province code, or zeros for the whole country.
     part: [u8; 2],
 }
 
-/// Text that names no place that the table knows.
+/// An error parsing a [`Jurisdiction`]: the code is not in the table.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("unknown country or state `{0}`: expected a code such as US, CA or US-TX")]
-pub struct UnknownPlace(String);
+pub struct ParseJurisdictionError(String);
 
-// === impl Place ===
+// === impl Jurisdiction ===
 
-impl Place {
-    /// The country of calling code 1 that is meant where nothing is said.
-    pub(crate) const UNITED_STATES: Place = Place { country: *b"US", part: [0; 2] };
-    pub(crate) const RHODE_ISLAND: Place = Place { country: *b"US", part: *b"RI" };
+impl Jurisdiction {
+    /// The default country for calling code 1.
+    pub(crate) const UNITED_STATES: Jurisdiction = Jurisdiction { country: *b"US", part: [0; 2] };
+    pub(crate) const RHODE_ISLAND: Jurisdiction = Jurisdiction { country: *b"US", part: *b"RI" };
 
     /// The states or countries that share an area code.
-    pub fn of_area(area: Area) -> &'static [Place] {
-        TABLE.of(area)
+    pub fn for_area(area: Area) -> &'static [Jurisdiction] {
+        TABLE.lookup(area)
     }
 
-    /// What a registry of this kind speaks for. `None` if that is not known, or if its jurisdiction is no such thing: a
-    /// state for a state's registry, a country for others. A federal one without a jurisdiction speaks for the country
-    /// that its numbers are read for.
-    pub fn of_registry(kind: RegistryKind, settings: &Settings) -> Option<Place> {
+    /// Returns the jurisdiction that a registry covers: a state for a state registry, and a country for other kinds.
+    /// Returns `None` if the setting is unknown or at the wrong level. A federal registry without the setting covers
+    /// the default country of its numbers.
+    pub fn for_registry(kind: RegistryKind, settings: &Settings) -> Option<Jurisdiction> {
         let jurisdiction = settings.jurisdiction.trim();
         match kind {
-            RegistryKind::State => Place::state(jurisdiction),
+            RegistryKind::State => Jurisdiction::state(jurisdiction),
             RegistryKind::Federal if jurisdiction.is_empty() => match settings.reading.default_country {
-                1 => Some(Place::UNITED_STATES),
+                1 => Some(Jurisdiction::UNITED_STATES),
                 code => TABLE.only_country(Area::country(code).ok()?),
             },
-            _ => jurisdiction.parse().ok().filter(|place: &Place| place.is_country()),
+            _ => jurisdiction.parse().ok().filter(|parsed: &Jurisdiction| parsed.is_country()),
         }
     }
 
-    /// A state or province, with its country or without: `US-TX`, `TX`, `on`.
-    pub fn state(text: &str) -> Option<Place> {
-        let named = match two_letters(text) {
-            Some(part) => TABLE.places().find(|place| place.part == part),
+    /// Parses a state or province, with or without its country: `US-TX`, `TX`, `on`.
+    pub fn state(text: &str) -> Option<Jurisdiction> {
+        let parsed = match parse_alpha2(text) {
+            Some(part) => TABLE.jurisdictions().find(|jurisdiction| jurisdiction.part == part),
             None => text.parse().ok(),
         };
-        named.filter(|place| !place.is_country())
+        parsed.filter(|jurisdiction| !jurisdiction.is_country())
     }
 
-    /// Whether the area is known to lie in it, all of it.
+    /// Returns whether `area` is known to be entirely inside this jurisdiction.
     pub fn contains(self, area: Area) -> bool {
-        let places = TABLE.of(area);
-        !places.is_empty() && places.iter().all(|place| place.is_within(self))
+        let jurisdictions = TABLE.lookup(area);
+        !jurisdictions.is_empty() && jurisdictions.iter().all(|jurisdiction| jurisdiction.is_within(self))
     }
 
-    /// Whether the area is known to lie elsewhere. An area code that the table does not know is neither here nor there.
+    /// Returns whether `area` is known to be entirely outside this jurisdiction. An area that is not in the table is
+    /// neither contained nor excluded.
     pub fn excludes(self, area: Area) -> bool {
-        let places = TABLE.of(area);
-        !places.is_empty() && !places.iter().any(|place| place.is_within(self))
+        let jurisdictions = TABLE.lookup(area);
+        !jurisdictions.is_empty() && !jurisdictions.iter().any(|jurisdiction| jurisdiction.is_within(self))
     }
 
-    /// The areas that are known to lie in it.
+    /// Returns the areas known to be entirely inside this jurisdiction.
     pub fn areas(self) -> impl Iterator<Item = Area> {
         (0..Area::END).filter_map(|code| Area::try_from(code).ok()).filter(move |area| self.contains(*area))
     }
 
-    /// The country that it is, or lies in.
-    pub fn country(self) -> Place {
-        Place { part: [0; 2], ..self }
+    /// Returns the enclosing country, or `self` if it is a country.
+    pub fn country(self) -> Jurisdiction {
+        Jurisdiction { part: [0; 2], ..self }
     }
 
-    /// Whether it is a whole country.
+    /// Returns whether this is a whole country.
     pub fn is_country(self) -> bool {
         self.part == [0; 2]
     }
 
-    pub(crate) fn is_within(self, other: Place) -> bool {
+    pub(crate) fn is_within(self, other: Jurisdiction) -> bool {
         self == other || self.country() == other
     }
 }
 
-/// Two letters in capitals, if the text is two letters.
-fn two_letters(text: &str) -> Option<[u8; 2]> {
+/// Returns `text` in uppercase if it is exactly 2 ASCII letters.
+fn parse_alpha2(text: &str) -> Option<[u8; 2]> {
     let letters: [u8; 2] = text.as_bytes().try_into().ok()?;
     letters.iter().all(u8::is_ascii_alphabetic).then(|| letters.map(|letter| letter.to_ascii_uppercase()))
 }
 
-impl FromStr for Place {
-    type Err = UnknownPlace;
+impl FromStr for Jurisdiction {
+    type Err = ParseJurisdictionError;
 
-    fn from_str(text: &str) -> Result<Self, UnknownPlace> {
-        let unknown = || UnknownPlace(text.chars().take(20).collect());
-        // What people write for two countries, and ISO does not.
-        let usual = match text {
+    fn from_str(text: &str) -> Result<Self, ParseJurisdictionError> {
+        let unknown = || ParseJurisdictionError(text.chars().take(20).collect());
+        // Common aliases that are not ISO 3166 alpha-2 codes.
+        let code = match text {
             _ if text.eq_ignore_ascii_case("USA") => "US",
             _ if text.eq_ignore_ascii_case("UK") => "GB",
             _ => text,
         };
-        let place = match usual.split_once('-') {
-            Some((country, part)) => two_letters(country).zip(two_letters(part)),
-            None => two_letters(usual).map(|country| (country, [0; 2])),
+        let jurisdiction = match code.split_once('-') {
+            Some((country, part)) => parse_alpha2(country).zip(parse_alpha2(part)),
+            None => parse_alpha2(code).map(|country| (country, [0; 2])),
         };
-        let (country, part) = place.ok_or_else(unknown)?;
-        let place = Place { country, part };
-        if TABLE.places().any(|known| known.is_within(place)) { Ok(place) } else { Err(unknown()) }
+        let (country, part) = jurisdiction.ok_or_else(unknown)?;
+        let jurisdiction = Jurisdiction { country, part };
+        if TABLE.jurisdictions().any(|entry| entry.is_within(jurisdiction)) { Ok(jurisdiction) } else { Err(unknown()) }
     }
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for Jurisdiction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let letters = |letters: [u8; 2]| letters.map(char::from);
         let [first, second] = letters(self.country);
@@ -140,23 +141,23 @@ impl fmt::Display for Place {
     }
 }
 
-impl fmt::Debug for Place {
+impl fmt::Debug for Jurisdiction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Place({self})")
     }
 }
 
-impl TryFrom<String> for Place {
-    type Error = UnknownPlace;
+impl TryFrom<String> for Jurisdiction {
+    type Error = ParseJurisdictionError;
 
-    fn try_from(text: String) -> Result<Self, UnknownPlace> {
+    fn try_from(text: String) -> Result<Self, ParseJurisdictionError> {
         text.parse()
     }
 }
 
-impl From<Place> for String {
-    fn from(place: Place) -> String {
-        place.to_string()
+impl From<Jurisdiction> for String {
+    fn from(jurisdiction: Jurisdiction) -> String {
+        jurisdiction.to_string()
     }
 }
 

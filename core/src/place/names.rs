@@ -1,6 +1,6 @@
 //! Countries, states and provinces by their English names.
 
-use super::Place;
+use super::Jurisdiction;
 
 /// The states and territories of the US, and the provinces and territories of Canada.
 const STATES: &str = "US-AL Alabama,US-AK Alaska,US-AZ Arizona,US-AR Arkansas,US-CA California,US-CO Colorado,US-CT Connecticut,\
@@ -18,23 +18,23 @@ const STATES: &str = "US-AL Alabama,US-AK Alaska,US-AZ Arizona,US-AR Arkansas,US
 const COUNTRIES: &str = "US United States,US United States of America,US US,CA Canada,GB United Kingdom,GB Great Britain,GB UK,\
     AU Australia,SG Singapore,IT Italy,ES Spain,FR France,DE Germany,IN India,IE Ireland,NZ New Zealand,MX Mexico";
 
-impl Place {
+impl Jurisdiction {
     /// A state or province by its name, such as `Florida`.
-    pub fn state_named(name: &str) -> Option<Place> {
+    pub fn state_named(name: &str) -> Option<Jurisdiction> {
         find(STATES, name)
     }
 
     /// A country by its name, such as `United Kingdom`.
-    pub fn country_named(name: &str) -> Option<Place> {
+    pub fn country_named(name: &str) -> Option<Jurisdiction> {
         find(COUNTRIES, name)
     }
 }
 
-fn find(table: &str, name: &str) -> Option<Place> {
-    let letters =
+fn find(table: &str, name: &str) -> Option<Jurisdiction> {
+    let normalize =
         |name: &str| name.chars().filter(|letter| letter.is_alphanumeric()).collect::<String>().to_lowercase();
     let mut rows = table.split(',').filter_map(|row| row.split_once(' '));
-    rows.find(|(_, known)| letters(known) == letters(name))?.0.parse().ok()
+    rows.find(|(_, row_name)| normalize(row_name) == normalize(name))?.0.parse().ok()
 }
 
 #[cfg(test)]
@@ -42,11 +42,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_name_is_a_known_place() {
+    fn every_name_resolves_to_its_code() {
         for (table, is_country) in [(STATES, false), (COUNTRIES, true)] {
             for (code, name) in table.split(',').map(|row| row.split_once(' ').expect("a code and a name")) {
-                let place = find(table, &name.to_uppercase()).expect(name);
-                assert_eq!((place.to_string().as_str(), place.is_country()), (code, is_country));
+                let jurisdiction = find(table, &name.to_uppercase()).expect(name);
+                assert_eq!((jurisdiction.to_string().as_str(), jurisdiction.is_country()), (code, is_country));
             }
         }
     }

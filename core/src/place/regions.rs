@@ -1,126 +1,134 @@
-//! Areas as people name them for a registry: by area code or calling code, or by the country or state that they make up.
+//! Parses and formats the areas that users specify for a registry: area codes, calling codes, or whole countries and
+//! states.
 
 use std::collections::BTreeSet;
 
-use super::{Place, two_letters};
+use super::{Jurisdiction, parse_alpha2};
 use crate::area::Area;
 use crate::registry::{RegistryKind, Settings};
 
-/// The areas that were named for a registry.
+/// The areas that a user specified for a registry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Regions {
-    /// All of its country or state was named as such, with area codes that no table knows yet.
-    pub whole: bool,
-    /// The areas that are known to be meant.
+    /// Whether the registry's entire country or state was specified, which includes area codes that are not in the
+    /// table yet.
+    pub whole_jurisdiction: bool,
+    /// The specified areas, with countries and states expanded to their known areas.
     pub areas: BTreeSet<Area>,
 }
 
-/// Why a text names no areas of a registry.
+/// An invalid area specification for a registry.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadRegion {
-    /// Neither an area nor a place.
+pub enum RegionError {
+    /// The input is not an area code, a country or a state.
     #[error(
         "invalid area `{0}`: expected an area code such as 201, a country such as +44 or GB, or a state such as US-TX"
     )]
     Unknown(String),
-    /// The registry speaks for another place.
+    /// The input is outside the registry's jurisdiction.
     #[error("`{named}` is outside this registry's jurisdiction, {place}{hint}")]
     Outside {
-        /// What was named.
+        /// The rejected input.
         named: String,
-        /// The registry's place.
-        place: Place,
-        /// The place that two letters may have been meant for.
+        /// The registry's jurisdiction.
+        place: Jurisdiction,
+        /// A message suffix that suggests the state a 2-letter code may have meant, or empty.
         hint: String,
     },
-    /// A place that has no code of its own.
+    /// The jurisdiction has no area code or calling code to itself.
     #[error("{0} shares its area code or calling code with other jurisdictions: specify the code instead")]
-    Shared(Place),
+    Shared(Jurisdiction),
 }
 
 // === impl Regions ===
 
 impl Regions {
-    /// Reads what is named for a registry. Two letters are a state where the registry is a state's (`IN` is Indiana), and
-    /// elsewhere a country if there is one (`IN` is India).
-    pub fn read<T: AsRef<str>>(texts: &[T], kind: RegistryKind, settings: &Settings) -> Result<Regions, BadRegion> {
-        let own = jurisdiction(kind, settings);
+    /// Parses area specifications for a registry. A 2-letter code is tried as a state first for a state registry (`IN`
+    /// is Indiana), and as a country first otherwise (`IN` is India).
+    pub fn parse<T: AsRef<str>>(texts: &[T], kind: RegistryKind, settings: &Settings) -> Result<Regions, RegionError> {
+        let allowed = jurisdiction(kind, settings);
         let mut regions = Regions::default();
         for text in texts.iter().map(|text| text.as_ref().trim()) {
             if let Ok(area) = text.parse::<Area>() {
                 regions.areas.insert(area);
                 continue;
             }
-            let place = named(text, kind).ok_or_else(|| BadRegion::Unknown(text.chars().take(20).collect()))?;
-            if let Some(own) = own.filter(|own| !place.is_within(*own)) {
-                return Err(BadRegion::Outside { named: text.into(), place: own, hint: also(text, place) });
+            let requested =
+                parse_jurisdiction(text, kind).ok_or_else(|| RegionError::Unknown(text.chars().take(20).collect()))?;
+            if let Some(allowed) = allowed.filter(|allowed| !requested.is_within(*allowed)) {
+                return Err(RegionError::Outside {
+                    named: text.into(),
+                    place: allowed,
+                    hint: state_hint(text, requested),
+                });
             }
-            if place.areas().next().is_none() {
-                return Err(BadRegion::Shared(place));
+            if requested.areas().next().is_none() {
+                return Err(RegionError::Shared(requested));
             }
-            regions.areas.extend(place.areas());
-            regions.whole |= own == Some(place);
+            regions.areas.extend(requested.areas());
+            regions.whole_jurisdiction |= allowed == Some(requested);
         }
         Ok(regions)
     }
 
-    /// Refuses areas that are known to lie outside of what the registry speaks for.
-    pub fn within(self, kind: RegistryKind, settings: &Settings) -> Result<Regions, BadRegion> {
+    /// Rejects areas that are known to be outside the registry's jurisdiction.
+    pub fn check_jurisdiction(self, kind: RegistryKind, settings: &Settings) -> Result<Regions, RegionError> {
         let Some(place) = jurisdiction(kind, settings) else {
             return Ok(self);
         };
         match self.areas.iter().find(|area| place.excludes(**area)) {
-            Some(area) => Err(BadRegion::Outside { named: area.to_string(), place, hint: String::new() }),
+            Some(area) => Err(RegionError::Outside { named: area.to_string(), place, hint: String::new() }),
             None => Ok(self),
         }
     }
 }
 
-/// The place beyond which a registry's lists say nothing: there is one for the lists of countries and states.
-pub fn jurisdiction(kind: RegistryKind, settings: &Settings) -> Option<Place> {
+/// Returns the jurisdiction that a registry's lists are limited to. Only federal and state registries have one.
+pub fn jurisdiction(kind: RegistryKind, settings: &Settings) -> Option<Jurisdiction> {
     let is_official = matches!(kind, RegistryKind::Federal | RegistryKind::State);
-    Place::of_registry(kind, settings).filter(|_| is_official)
+    Jurisdiction::for_registry(kind, settings).filter(|_| is_official)
 }
 
-/// The place that a text names in the words of such a registry.
-fn named(text: &str, kind: RegistryKind) -> Option<Place> {
+/// Parses a country or state. `kind` decides ambiguous 2-letter codes.
+fn parse_jurisdiction(text: &str, kind: RegistryKind) -> Option<Jurisdiction> {
     let country = || text.parse().ok();
     match kind {
-        RegistryKind::State => Place::state(text).or_else(country),
-        _ => country().or_else(|| Place::state(text)),
+        RegistryKind::State => Jurisdiction::state(text).or_else(country),
+        _ => country().or_else(|| Jurisdiction::state(text)),
     }
 }
 
-/// Two letters that name a country may have been meant for a state.
-fn also(text: &str, place: Place) -> String {
-    let state = two_letters(text).and_then(|_| Place::state(text)).filter(|state| *state != place);
+/// Suggests the full state code if a 2-letter country code also names a state. Returns an empty string otherwise.
+fn state_hint(text: &str, parsed: Jurisdiction) -> String {
+    let state = parse_alpha2(text).and_then(|_| Jurisdiction::state(text)).filter(|state| *state != parsed);
     state.map_or_else(String::new, |state| format!("; for the state, write {state}"))
 }
 
-/// Areas in few words, for people: those that make up a country or a state go by its name.
-pub fn in_words(areas: &BTreeSet<Area>) -> Vec<String> {
-    let mut left = areas.clone();
-    let mut words = Vec::new();
-    let places: BTreeSet<Place> = areas.iter().flat_map(|area| super::table::TABLE.of(*area)).copied().collect();
-    let countries: BTreeSet<Place> = places.iter().map(|place| place.country()).collect();
-    for place in countries.into_iter().chain(places) {
-        let own: BTreeSet<Area> = place.areas().collect();
-        if own.len() > 1 && own.is_subset(&left) {
-            left.retain(|area| !own.contains(area));
-            words.push(place.to_string());
+/// Formats areas compactly for display, replacing the complete set of a country or state with its code.
+pub fn summarize_areas(areas: &BTreeSet<Area>) -> Vec<String> {
+    let mut remaining = areas.clone();
+    let mut names = Vec::new();
+    let jurisdictions: BTreeSet<Jurisdiction> =
+        areas.iter().flat_map(|area| super::table::TABLE.lookup(*area)).copied().collect();
+    let countries: BTreeSet<Jurisdiction> = jurisdictions.iter().map(|candidate| candidate.country()).collect();
+    for candidate in countries.into_iter().chain(jurisdictions) {
+        let candidate_areas: BTreeSet<Area> = candidate.areas().collect();
+        if candidate_areas.len() > 1 && candidate_areas.is_subset(&remaining) {
+            remaining.retain(|area| !candidate_areas.contains(area));
+            names.push(candidate.to_string());
         }
     }
-    words.extend(left.iter().map(Area::to_string));
-    words
+    names.extend(remaining.iter().map(Area::to_string));
+    names
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn read(texts: &[&str], kind: RegistryKind, jurisdiction: &str) -> Result<Regions, BadRegion> {
+    fn parse(texts: &[&str], kind: RegistryKind, jurisdiction: &str) -> Result<Regions, RegionError> {
         let settings = Settings { jurisdiction: jurisdiction.into(), ..Settings::default() };
-        Regions::read(texts, kind, &settings)?.within(kind, &settings)
+        Regions::parse(texts, kind, &settings)?.check_jurisdiction(kind, &settings)
     }
 
     fn areas(texts: &[&str]) -> BTreeSet<Area> {
@@ -128,27 +136,27 @@ mod tests {
     }
 
     #[test]
-    fn a_place_stands_for_its_areas_and_the_registrys_own_for_all_there_are() {
-        let texas = read(&["tx"], RegistryKind::State, "TX").unwrap();
-        assert!(texas.whole && texas.areas.is_superset(&areas(&["214", "512"])));
-        let federal = read(&["tx", "+1212", "201"], RegistryKind::Federal, "US").unwrap();
-        assert!(!federal.whole && federal.areas.is_superset(&areas(&["214", "212", "201"])));
+    fn jurisdiction_expands_to_areas_and_registrys_own_is_whole() {
+        let texas = parse(&["tx"], RegistryKind::State, "TX").unwrap();
+        assert!(texas.whole_jurisdiction && texas.areas.is_superset(&areas(&["214", "512"])));
+        let federal = parse(&["tx", "+1212", "201"], RegistryKind::Federal, "US").unwrap();
+        assert!(!federal.whole_jurisdiction && federal.areas.is_superset(&areas(&["214", "212", "201"])));
         assert!(!federal.areas.contains(&"202".parse().unwrap()));
-        let partner = read(&["GB", "CA", "+33"], RegistryKind::Partner, "").unwrap();
-        assert!(!partner.whole && partner.areas.is_superset(&areas(&["+44", "416", "+33"])));
+        let partner = parse(&["GB", "CA", "+33"], RegistryKind::Partner, "").unwrap();
+        assert!(!partner.whole_jurisdiction && partner.areas.is_superset(&areas(&["+44", "416", "+33"])));
     }
 
     #[test]
-    fn two_letters_are_a_state_in_the_words_of_states_and_a_country_elsewhere() {
-        let indiana = read(&["IN"], RegistryKind::State, "IN").unwrap();
-        assert!(indiana.whole && indiana.areas.contains(&"317".parse().unwrap()));
-        assert_eq!(read(&["IN"], RegistryKind::Partner, "").unwrap().areas, areas(&["+91"]));
-        let meant = read(&["IN"], RegistryKind::Federal, "US").unwrap_err().to_string();
-        assert!(meant.contains("outside this registry's jurisdiction, US") && meant.contains("US-IN"), "{meant}");
+    fn ambiguous_code_is_a_state_only_for_state_registries() {
+        let indiana = parse(&["IN"], RegistryKind::State, "IN").unwrap();
+        assert!(indiana.whole_jurisdiction && indiana.areas.contains(&"317".parse().unwrap()));
+        assert_eq!(parse(&["IN"], RegistryKind::Partner, "").unwrap().areas, areas(&["+91"]));
+        let message = parse(&["IN"], RegistryKind::Federal, "US").unwrap_err().to_string();
+        assert!(message.contains("outside this registry's jurisdiction, US") && message.contains("US-IN"), "{message}");
     }
 
     #[test]
-    fn what_lies_outside_of_the_registrys_place_is_refused_and_what_nobody_knows_is_not() {
+    fn outside_areas_are_rejected_and_unknown_areas_accepted() {
         for (text, kind, jurisdiction) in [
             ("604", RegistryKind::Federal, "US"),
             ("CA", RegistryKind::Federal, "US"),
@@ -158,36 +166,36 @@ mod tests {
             ("US", RegistryKind::State, "TX"),
             ("FL", RegistryKind::State, "TX"),
         ] {
-            let refused = read(&[text], kind, jurisdiction);
-            assert!(matches!(refused, Err(BadRegion::Outside { .. })), "{text} {jurisdiction}: {refused:?}");
+            let result = parse(&[text], kind, jurisdiction);
+            assert!(matches!(result, Err(RegionError::Outside { .. })), "{text} {jurisdiction}: {result:?}");
         }
-        // Toll-free numbers, a code that is not in use yet, and registries whose place nobody knows.
+        // A toll-free code, an unassigned code, and a registry with an unknown jurisdiction.
         for (text, kind, jurisdiction) in [
             ("800", RegistryKind::Federal, "US"),
             ("999", RegistryKind::State, "TX"),
             ("604", RegistryKind::State, "?"),
         ] {
-            assert_eq!(read(&[text], kind, jurisdiction).unwrap().areas, areas(&[text]));
+            assert_eq!(parse(&[text], kind, jurisdiction).unwrap().areas, areas(&[text]));
         }
     }
 
     #[test]
-    fn what_names_no_area_is_refused_with_what_would() {
+    fn invalid_and_shared_names_are_rejected() {
         for text in ["", "Texas", "20", "XX", "US-XX", "+1"] {
-            assert!(matches!(read(&[text], RegistryKind::Federal, "US"), Err(BadRegion::Unknown(_))), "{text}");
+            assert!(matches!(parse(&[text], RegistryKind::Federal, "US"), Err(RegionError::Unknown(_))), "{text}");
         }
-        assert!(matches!(read(&["KZ"], RegistryKind::Partner, ""), Err(BadRegion::Shared(_))));
+        assert!(matches!(parse(&["KZ"], RegistryKind::Partner, ""), Err(RegionError::Shared(_))));
     }
 
     #[test]
-    fn areas_that_make_up_a_place_go_by_its_name() {
-        let texas: BTreeSet<Area> = Place::state("TX").unwrap().areas().collect();
+    fn summary_collapses_complete_jurisdictions() {
+        let texas: BTreeSet<Area> = Jurisdiction::state("TX").unwrap().areas().collect();
         let mut all = texas.clone();
         all.extend(areas(&["+44", "302"]));
-        assert_eq!(in_words(&all), ["US-TX", "+44", "302"]);
+        assert_eq!(summarize_areas(&all), ["US-TX", "+44", "302"]);
         all.remove(&"214".parse().unwrap());
-        assert_eq!(in_words(&all).len(), all.len());
-        let canada: Place = "CA".parse().unwrap();
-        assert_eq!(in_words(&canada.areas().collect()), ["CA"]);
+        assert_eq!(summarize_areas(&all).len(), all.len());
+        let canada: Jurisdiction = "CA".parse().unwrap();
+        assert_eq!(summarize_areas(&canada.areas().collect()), ["CA"]);
     }
 }

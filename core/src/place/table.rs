@@ -1,55 +1,54 @@
-//! The table of areas and places, read once from the text beside it.
+//! The table from area codes and calling codes to jurisdictions, parsed once from `areas.txt`.
 
 use std::sync::LazyLock;
 
 use smallvec::SmallVec;
 
-use super::{Place, two_letters};
+use super::{Jurisdiction, parse_alpha2};
 use crate::area::Area;
 
-/// Which areas lie where.
-pub(super) static TABLE: LazyLock<Table> = LazyLock::new(|| {
-    Table::read(include_str!("areas.txt")).expect("the table is made by a script, and a test reads it")
+pub(super) static TABLE: LazyLock<AreaTable> = LazyLock::new(|| {
+    AreaTable::parse(include_str!("areas.txt")).expect("areas.txt is generated and validated by tests")
 });
 
-/// Places by area.
-pub(super) struct Table {
-    /// The places that share an area, at the area's number: none where it is not known or belongs to no place.
-    by_area: Vec<SmallVec<[Place; 4]>>,
+pub(super) struct AreaTable {
+    /// The jurisdictions that share each area, indexed by [`Area::to_u16`]. Empty for an unknown or non-geographic
+    /// area.
+    by_area: Vec<SmallVec<[Jurisdiction; 4]>>,
 }
 
-// === impl Table ===
+// === impl AreaTable ===
 
-impl Table {
-    /// Reads lines of a place and its areas.
-    fn read(text: &str) -> Option<Table> {
+impl AreaTable {
+    /// Parses lines that each have a jurisdiction code followed by its areas.
+    fn parse(text: &str) -> Option<AreaTable> {
         let mut by_area = vec![SmallVec::new(); usize::from(Area::END)];
         for line in text.lines().filter(|line| !line.starts_with('#')) {
-            let (place, areas) = line.split_once(' ')?;
-            let (country, part) = place.split_once('-').unwrap_or((place, ""));
-            let part = if part.is_empty() { [0; 2] } else { two_letters(part)? };
-            let place = Place { country: two_letters(country)?, part };
+            let (jurisdiction, areas) = line.split_once(' ')?;
+            let (country, part) = jurisdiction.split_once('-').unwrap_or((jurisdiction, ""));
+            let part = if part.is_empty() { [0; 2] } else { parse_alpha2(part)? };
+            let jurisdiction = Jurisdiction { country: parse_alpha2(country)?, part };
             for area in areas.split(' ') {
                 let area: Area = area.parse().ok()?;
-                by_area[usize::from(area.to_u16())].push(place);
+                by_area[usize::from(area.to_u16())].push(jurisdiction);
             }
         }
-        Some(Table { by_area })
+        Some(AreaTable { by_area })
     }
 
-    /// The places that share an area.
-    pub fn of(&self, area: Area) -> &[Place] {
+    /// Returns the jurisdictions that share `area`.
+    pub fn lookup(&self, area: Area) -> &[Jurisdiction] {
         &self.by_area[usize::from(area.to_u16())]
     }
 
-    /// The country in which all of an area lies.
-    pub fn only_country(&self, area: Area) -> Option<Place> {
-        let country = self.of(area).first()?.country();
+    /// Returns the country that contains all of `area`, if there is one.
+    pub fn only_country(&self, area: Area) -> Option<Jurisdiction> {
+        let country = self.lookup(area).first()?.country();
         country.contains(area).then_some(country)
     }
 
-    /// All places that have an area, some of them several times.
-    pub fn places(&self) -> impl Iterator<Item = Place> {
+    /// Returns every jurisdiction in the table, with duplicates.
+    pub fn jurisdictions(&self) -> impl Iterator<Item = Jurisdiction> {
         self.by_area.iter().flatten().copied()
     }
 }

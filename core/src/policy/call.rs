@@ -1,9 +1,9 @@
-//! What a client says about its call.
+//! The details that a client provides about a call, which determine the rules that apply.
 
 use serde::{Deserialize, Serialize};
 
 use super::Address;
-use crate::failure::Invalid;
+use crate::failure::InvalidField;
 
 named_enum! {
     /// How the called party is reached.
@@ -18,7 +18,7 @@ named_enum! {
 named_enum! {
     /// Why the call is made.
     Purpose, "marketing or informational" {
-        /// It advertises or sells.
+        /// Advertising or sales.
         Marketing = "marketing",
         /// Any other purpose, including surveys and political calls.
         Informational = "informational",
@@ -39,7 +39,7 @@ named_enum! {
     }
 }
 
-/// The kind of a call. A missing field can have any value.
+/// The kind of a call. `None` means unknown, so the rules for every possible value apply.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CallProfile {
@@ -61,17 +61,20 @@ pub struct CallOptions {
 }
 
 /// Parses a field unless it is blank.
-pub(super) fn optional<T>(text: &str, parse: impl FnOnce(&str) -> Result<T, Invalid>) -> Result<Option<T>, Invalid> {
+pub(super) fn parse_optional<T>(
+    text: &str,
+    parse: impl FnOnce(&str) -> Result<T, InvalidField>,
+) -> Result<Option<T>, InvalidField> {
     Some(text.trim()).filter(|text| !text.is_empty()).map(parse).transpose()
 }
 
 impl CallProfile {
     /// Parses fields that may be empty.
-    pub fn parse(channel: &str, purpose: &str, technology: &str) -> Result<Self, Invalid> {
+    pub fn parse(channel: &str, purpose: &str, technology: &str) -> Result<Self, InvalidField> {
         Ok(Self {
-            channel: optional(channel, |text| Channel::parse("channel", text))?,
-            purpose: optional(purpose, |text| Purpose::parse("purpose", text))?,
-            technology: optional(technology, |text| Technology::parse("technology", text))?,
+            channel: parse_optional(channel, |text| Channel::parse("channel", text))?,
+            purpose: parse_optional(purpose, |text| Purpose::parse("purpose", text))?,
+            technology: parse_optional(technology, |text| Technology::parse("technology", text))?,
         })
     }
 
@@ -95,8 +98,8 @@ impl CallProfile {
 }
 
 impl Technology {
-    /// The technology whose rules apply to this one.
-    pub fn in_law(self) -> Self {
+    /// Returns the technology that the law treats this one as.
+    pub fn legal_category(self) -> Self {
         if self == Self::AiVoice { Self::Prerecorded } else { self }
     }
 }

@@ -9,7 +9,7 @@ named_enum! {
     /// A level of consent. Each satisfies the ones before it.
     #[derive(Default)]
     Consent, "none, express or written" {
-        /// No consent. A business relationship is none.
+        /// No consent. An established business relationship does not count as consent.
         #[default]
         None = "none",
         /// Prior express consent.
@@ -19,39 +19,39 @@ named_enum! {
     }
 }
 
-/// The consent that one kind of call needs, from a day on.
+/// The consent that one kind of call requires, starting on a given date.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConsentRule {
-    /// Its first UTC day, if that is known.
+    /// The UTC date on which the rule takes effect, if known.
     pub effective: Option<Date>,
     /// The purpose of the call.
     pub purpose: Purpose,
-    /// Its technology, as [`Technology::in_law`] returns it.
+    /// The call's technology, as returned by [`Technology::legal_category`].
     pub technology: Technology,
     /// Wireless or landline.
     pub line_type: LineType,
-    /// The consent that it needs.
+    /// The consent that such a call requires.
     pub required: Consent,
-    /// The law or company policy behind it.
+    /// The law or company policy that the rule is based on.
     pub citation: String,
 }
 
-/// The consent that a call needs, over all values that its missing facts can have.
+/// The range of consent that a call may require, over all possible values of its unknown attributes.
 #[derive(Clone, Copy, Debug)]
-pub struct ConsentNeed<'a> {
-    /// The most.
+pub struct ConsentRequirement<'a> {
+    /// The consent required in the strictest case.
     pub required: Consent,
-    /// The citation of the rule that requires the most.
+    /// The citation of the strictest rule.
     pub citation: &'a str,
-    least: Consent,
+    min_required: Consent,
 }
 
-impl ConsentNeed<'_> {
+impl ConsentRequirement<'_> {
     /// Whether a call with this consent complied.
     pub fn compliance(self, recorded: Consent) -> Compliance {
         match recorded {
             _ if recorded >= self.required => Compliance::Met,
-            _ if recorded >= self.least => Compliance::Doubtful,
+            _ if recorded >= self.min_required => Compliance::Doubtful,
             _ => Compliance::Broken,
         }
     }
@@ -73,30 +73,36 @@ impl ConsentRule {
 
 impl<'a> Rulebook<'a> {
     /// The consent that a call needs on a day. A text counts as wireless, because the grace period after a port is only for voice.
-    pub fn consent(self, profile: CallProfile, line_type: LineType, day: Date) -> ConsentNeed<'a> {
+    pub fn consent(self, profile: CallProfile, line_type: LineType, day: Date) -> ConsentRequirement<'a> {
         let lines: &[LineType] = match (line_type, profile.channel) {
             (LineType::Wireless, _) | (_, Some(Channel::Text)) => &[LineType::Wireless],
             (LineType::Landline, Some(Channel::Voice)) => &[LineType::Landline],
             _ => &[LineType::Wireless, LineType::Landline],
         };
         let purposes = Purpose::ALL.iter().filter(|purpose| profile.purpose.is_none_or(|given| given == **purpose));
-        let is_possible =
-            |it: &&Technology| profile.technology.map_or(**it == it.in_law(), |given| given.in_law() == **it);
-        let mut need = ConsentNeed { required: Consent::None, citation: "", least: Consent::Written };
+        let is_possible = |candidate: &&Technology| {
+            profile
+                .technology
+                .map_or(**candidate == candidate.legal_category(), |given| given.legal_category() == **candidate)
+        };
+        let mut requirement =
+            ConsentRequirement { required: Consent::None, citation: "", min_required: Consent::Written };
         for purpose in purposes {
             for technology in Technology::ALL.iter().filter(is_possible) {
                 for line in lines {
-                    let matches =
-                        |it: &ConsentRule| (it.purpose, it.technology, it.line_type) == (*purpose, *technology, *line);
+                    let matches = |candidate: &ConsentRule| {
+                        (candidate.purpose, candidate.technology, candidate.line_type) == (*purpose, *technology, *line)
+                    };
                     let rules = self.in_force(|rules| &rules.consent, |rule| rule.effective, day, matches);
                     let rule = rules.into_iter().rev().flatten().max_by_key(|rule| rule.required);
-                    need.least = need.least.min(rule.map_or(Consent::None, |rule| rule.required));
-                    if let Some(rule) = rule.filter(|rule| rule.required > need.required) {
-                        (need.required, need.citation) = (rule.required, &rule.citation);
+                    requirement.min_required =
+                        requirement.min_required.min(rule.map_or(Consent::None, |rule| rule.required));
+                    if let Some(rule) = rule.filter(|rule| rule.required > requirement.required) {
+                        (requirement.required, requirement.citation) = (rule.required, &rule.citation);
                     }
                 }
             }
         }
-        need
+        requirement
     }
 }

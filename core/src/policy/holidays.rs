@@ -6,58 +6,60 @@ use std::sync::LazyLock;
 use jiff::ToSpan;
 use jiff::civil::{Date, Weekday};
 
-use crate::place::Place;
+use crate::place::Jurisdiction;
 
 pub(super) const TEXT: &str = include_str!("holidays.txt");
 
-static ALL: LazyLock<Vec<Holiday>> =
-    LazyLock::new(|| super::rows(TEXT).map(|row| Holiday::parse(&row).expect("a test reads every row")).collect());
+static ALL: LazyLock<Vec<Holiday>> = LazyLock::new(|| {
+    super::rows(TEXT).map(|row| Holiday::parse(&row).expect("the built-in rows are validated by tests")).collect()
+});
 
 /// A yearly holiday of a country or state.
 #[derive(Debug)]
 pub struct Holiday {
-    place: Place,
-    day: Day,
+    place: Jurisdiction,
+    day: DateRule,
     offset_days: i16,
     years: RangeInclusive<i16>,
     in_even_years_only: bool,
-    /// Its name.
+    /// The holiday's name.
     pub name: &'static str,
     /// The law that makes it a holiday.
     pub citation: &'static str,
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Day {
+enum DateRule {
     Fixed { month: i8, day: i8 },
     Nth { month: i8, weekday: Weekday, nth: i8 },
     Easter,
 }
 
 impl Holiday {
-    /// The holiday that falls or is observed on a day in a place.
-    pub fn on(place: Place, day: Date) -> Option<&'static Self> {
+    /// Returns the holiday that falls or is observed on `day` in `place`.
+    pub fn on(place: Jurisdiction, day: Date) -> Option<&'static Self> {
         let (before, after) = (|days: i8| day.checked_sub(days.days()).ok(), day.tomorrow().ok());
-        // The days whose holiday moves to this one.
+        // The weekend days whose holidays are observed on `day`.
         let weekend = match day.weekday() {
             Weekday::Friday => [after, None],
-            Weekday::Monday => [before(1), before(2).filter(|_| place == Place::RHODE_ISLAND)],
+            Weekday::Monday => [before(1), before(2).filter(|_| place == Jurisdiction::RHODE_ISLAND)],
             _ => [None, None],
         };
         ALL.iter().filter(|holiday| place.is_within(holiday.place)).find(|holiday| {
-            let moves = matches!(holiday.day, Day::Fixed { .. });
-            holiday.falls_on(day) || (moves && weekend.into_iter().flatten().any(|day| holiday.falls_on(day)))
+            let shifts_off_weekend = matches!(holiday.day, DateRule::Fixed { .. });
+            holiday.falls_on(day)
+                || (shifts_off_weekend && weekend.into_iter().flatten().any(|day| holiday.falls_on(day)))
         })
     }
 
     fn falls_on(&self, day: Date) -> bool {
         let year = day.year();
         let base = match self.day {
-            Day::Fixed { month, day } => Date::new(year, month, day).ok(),
-            Day::Nth { month, weekday, nth } => {
+            DateRule::Fixed { month, day } => Date::new(year, month, day).ok(),
+            DateRule::Nth { month, weekday, nth } => {
                 Date::new(year, month, 1).and_then(|first| first.nth_weekday_of_month(nth, weekday)).ok()
             }
-            Day::Easter => easter(year),
+            DateRule::Easter => easter(year),
         };
         base.is_some_and(|base| base.day_of_year() + self.offset_days == day.day_of_year())
             && self.years.contains(&year)
@@ -66,24 +68,24 @@ impl Holiday {
 
     fn parse(row: &[&'static str]) -> Option<Self> {
         let [place, day, offset, years, name, citation] = *row else { return None };
-        let or = |text: &str, default: i16| if text.is_empty() { Some(default) } else { text.parse().ok() };
+        let parse_or = |text: &str, default: i16| if text.is_empty() { Some(default) } else { text.parse().ok() };
         let day = match day.split('/').collect::<Vec<_>>()[..] {
-            ["easter"] => Day::Easter,
-            [month, weekday, nth] => Day::Nth {
+            ["easter"] => DateRule::Easter,
+            [month, weekday, nth] => DateRule::Nth {
                 month: month.parse().ok()?,
                 weekday: Weekday::from_monday_one_offset(weekday.parse().ok()?).ok()?,
                 nth: nth.parse().ok()?,
             },
-            _ => day
-                .split_once('-')
-                .and_then(|(month, day)| Some(Day::Fixed { month: month.parse().ok()?, day: day.parse().ok()? }))?,
+            _ => day.split_once('-').and_then(|(month, day)| {
+                Some(DateRule::Fixed { month: month.parse().ok()?, day: day.parse().ok()? })
+            })?,
         };
         let (first, last) = years.split_once('-').unwrap_or_default();
         Some(Self {
             place: place.parse().ok()?,
             day,
-            offset_days: or(offset, 0)?,
-            years: or(first, i16::MIN)?..=or(last, i16::MAX)?,
+            offset_days: parse_or(offset, 0)?,
+            years: parse_or(first, i16::MIN)?..=parse_or(last, i16::MAX)?,
             in_even_years_only: years == "even",
             name,
             citation,

@@ -7,52 +7,52 @@ use jiff::civil::{Date, Weekday};
 use jiff::{SignedDuration, Timestamp, ToSpan};
 
 use super::{Closure, Holiday, HoursRule, Location, Rulebook, Technology, Window, Zone};
-use crate::place::Place;
+use crate::place::Jurisdiction;
 
-/// How far ahead the next window is searched for. Distant places may share no hour for months.
-const HORIZON: SignedDuration = SignedDuration::from_hours(31 * 24);
+/// How far ahead to search for the next window. The windows of distant time zones may not overlap for months.
+const SEARCH_HORIZON: SignedDuration = SignedDuration::from_hours(31 * 24);
 
 named_enum! {
     /// Whether a call that was made complied with a policy.
     Compliance, "met, doubtful or broken" {
-        /// It did, even by the strictest reading of what is missing.
+        /// The call complied, even in the strictest case for any unknown facts.
         Met = "met",
-        /// That depends on missing facts.
+        /// Compliance depends on unknown facts.
         Doubtful = "doubtful",
-        /// It did not, whatever the missing facts are.
+        /// The call violated the policy, regardless of any unknown facts.
         Broken = "broken",
     }
 }
 
-/// The result for one location and time.
+/// Whether calling hours allow a call to one location at one time.
 #[derive(Debug)]
 pub enum Hours<'a> {
-    /// A call is allowed in every possible place.
+    /// A call is allowed wherever the called party may be.
     Open {
-        /// The first moment at which it no longer is.
+        /// When the window closes (exclusive).
         until: Timestamp,
     },
-    /// It is not.
+    /// A call is not allowed.
     Closed {
         /// The start of the next window, if there is one within 31 days.
         next: Option<Timestamp>,
-        /// What forbids the call now.
+        /// The reason why the call is not allowed now.
         restriction: Restriction<'a>,
     },
 }
 
-/// What forbids a call. It displays as a sentence.
+/// The reason why a call is not allowed. `Display` formats it as a sentence.
 #[derive(Debug)]
 pub enum Restriction<'a> {
     /// The number's country is unknown, or has no rule.
-    NoRule(Option<Place>),
-    /// A closure.
+    NoRule(Option<Jurisdiction>),
+    /// A no-call period is in effect.
     Closure(&'a Closure),
-    /// A rule's window for the local day.
+    /// The time is outside the rule's window for the local day.
     Window(&'a HoursRule, Weekday, Option<&'static Holiday>),
 }
 
-/// The end of the current window, or a restriction and the earliest time at which it may be over.
+/// `Ok` has the end of the current window. `Err` has the restriction and the earliest time at which it may end.
 type Status<'a> = Result<Timestamp, (Restriction<'a>, Option<Timestamp>)>;
 
 impl<'a> Rulebook<'a> {
@@ -64,7 +64,7 @@ impl<'a> Rulebook<'a> {
             Err(closed) => closed,
         };
         while let Some(time) = next {
-            if time.duration_since(at) > HORIZON {
+            if time.duration_since(at) > SEARCH_HORIZON {
                 next = None;
             } else if let Err((_, later)) = self.status(location, is_automated, time) {
                 next = later.filter(|later| *later > time);
@@ -75,8 +75,8 @@ impl<'a> Rulebook<'a> {
         Hours::Closed { next, restriction }
     }
 
-    /// Whether a call that was made at a time complied, and the restriction if it may not have.
-    pub fn hours_of_call(
+    /// Returns whether a past call at `at` complied, and the restriction that it may have violated.
+    pub fn hours_compliance(
         self,
         location: &Location,
         technology: Option<Technology>,
@@ -86,7 +86,7 @@ impl<'a> Rulebook<'a> {
             return (Compliance::Met, None);
         };
         let is_automated = technology.is_some_and(|technology| technology != Technology::Manual);
-        // An address can rebut a state's presumption, so that state's hours alone make a call only doubtful.
+        // An address can rebut a state's presumption of residence, so violating only that state's hours is `Doubtful`.
         let may_be_allowed = matches!(restriction, Restriction::NoRule(_))
             || location.0.iter().any(|(place, zone)| self.status_in(*place, *zone, is_automated, at).is_ok());
         (if may_be_allowed { Compliance::Doubtful } else { Compliance::Broken }, Some(restriction))
@@ -96,12 +96,12 @@ impl<'a> Rulebook<'a> {
     pub fn weekly_window(self, location: &Location, technology: Option<Technology>, at: Timestamp) -> String {
         let (mut windows, mut holidays) = ([Window::ALL_DAY; 3], Window::ALL_DAY);
         let mut is_known = !location.0.is_empty();
-        for (place, zone) in location.sites() {
+        for (place, zone) in location.place_zones() {
             let day = zone.rules().to_datetime(at).date();
             is_known &= self.has_law(place, day);
             for rule in self.hours_rules(place, technology != Some(Technology::Manual), day) {
-                let own = [rule.weekdays, rule.saturday, rule.sunday];
-                windows = std::array::from_fn(|index| windows[index].intersection(own[index]));
+                let rule_windows = [rule.weekdays, rule.saturday, rule.sunday];
+                windows = std::array::from_fn(|index| windows[index].intersection(rule_windows[index]));
                 holidays = holidays.intersection(rule.holidays.unwrap_or(Window::ALL_DAY));
             }
         }
@@ -124,27 +124,30 @@ impl<'a> Rulebook<'a> {
         parts.join(", ")
     }
 
-    /// The holidays of some days, in each place that has a rule about holidays.
-    pub fn holidays(self, first: Date, days: usize) -> Vec<(Place, Date, &'static Holiday)> {
+    /// Returns the holidays within `days` days from `first`, for each jurisdiction that has a holiday rule.
+    pub fn holidays(self, first: Date, days: usize) -> Vec<(Jurisdiction, Date, &'static Holiday)> {
         let rules = self.sources().into_iter().flat_map(|(_, rules)| &rules.hours);
-        let places: BTreeSet<Place> = rules.filter(|rule| rule.holidays.is_some()).map(|rule| rule.place).collect();
-        let of = |day| places.iter().filter_map(move |place| Some((*place, day, Holiday::on(*place, day)?)));
-        first.series(1.day()).take(days).flat_map(of).collect()
+        let places: BTreeSet<Jurisdiction> =
+            rules.filter(|rule| rule.holidays.is_some()).map(|rule| rule.place).collect();
+        let holidays_on = |day| places.iter().filter_map(move |place| Some((*place, day, Holiday::on(*place, day)?)));
+        first.series(1.day()).take(days).flat_map(holidays_on).collect()
     }
 
     fn status(self, location: &Location, is_automated: bool, at: Timestamp) -> Status<'a> {
         if location.0.is_empty() {
             return Err((Restriction::NoRule(None), None));
         }
-        let mut sites = location.sites();
-        sites.try_fold(Timestamp::MAX, |until, (place, zone)| {
+        let mut place_zones = location.place_zones();
+        place_zones.try_fold(Timestamp::MAX, |until, (place, zone)| {
             Ok(until.min(self.status_in(place, zone, is_automated, at)?))
         })
     }
 
-    fn status_in(self, place: Place, zone: Zone, is_automated: bool, at: Timestamp) -> Status<'a> {
+    fn status_in(self, place: Jurisdiction, zone: Zone, is_automated: bool, at: Timestamp) -> Status<'a> {
         let mut until = Timestamp::MAX;
-        for closure in self.global.closures.iter().chain(&self.own.closures).filter(|it| place.is_within(it.place)) {
+        for closure in
+            self.global.closures.iter().chain(&self.own.closures).filter(|closure| place.is_within(closure.place))
+        {
             if at < closure.start {
                 until = until.min(closure.start);
             } else if closure.end.is_none_or(|end| at < end) {
@@ -152,7 +155,7 @@ impl<'a> Rulebook<'a> {
             }
         }
         let day = zone.rules().to_datetime(at).date();
-        // None only at the end of the calendar.
+        // Returns `None` only at the end of the supported date range.
         let time = |minutes: u16| {
             let local = day.at(0, 0, 0, 0).checked_add(SignedDuration::from_mins(minutes.into())).ok()?;
             zone.rules().to_timestamp(local).ok()
@@ -174,20 +177,20 @@ impl<'a> Rulebook<'a> {
         Ok(until)
     }
 
-    /// Whether the country has hours for all calls. A tenant's own rules do not make up for that.
-    fn has_law(self, place: Place, day: Date) -> bool {
+    /// Returns whether the country has a built-in or global rule for all calls. A tenant's own rules do not count.
+    fn has_law(self, place: Jurisdiction, day: Date) -> bool {
         self.hours_in_force(place.country(), false, day)[0].is_some()
     }
 
     /// The rules that apply in a place on a day, the state's first.
-    fn hours_rules(self, place: Place, is_automated: bool, day: Date) -> impl Iterator<Item = &'a HoursRule> {
+    fn hours_rules(self, place: Jurisdiction, is_automated: bool, day: Date) -> impl Iterator<Item = &'a HoursRule> {
         let places = [Some(place).filter(|place| !place.is_country()), Some(place.country())];
         let kinds = move |place| [(place, false), (place, true)].into_iter().take(1 + usize::from(is_automated));
         let all = places.into_iter().flatten().flat_map(kinds);
         all.flat_map(move |(place, automated_only)| self.hours_in_force(place, automated_only, day)).flatten()
     }
 
-    fn hours_in_force(self, place: Place, automated_only: bool, day: Date) -> [Option<&'a HoursRule>; 2] {
+    fn hours_in_force(self, place: Jurisdiction, automated_only: bool, day: Date) -> [Option<&'a HoursRule>; 2] {
         let matches = |rule: &HoursRule| rule.place == place && rule.automated_only == automated_only;
         self.in_force(|rules| &rules.hours, |rule| rule.effective, day, matches)
     }

@@ -7,11 +7,11 @@ use std::sync::{LazyLock, OnceLock};
 use jiff::civil::date;
 use jiff::tz::{Offset, TimeZone, TimeZoneDatabase};
 
-use super::call::optional;
+use super::call::parse_optional;
 use crate::area::Area;
-use crate::failure::Invalid;
+use crate::failure::InvalidField;
 use crate::number::PhoneNumber;
-use crate::place::Place;
+use crate::place::Jurisdiction;
 
 /// The zones in the binary, by name. The system's files are not used, so that all routers of a release agree.
 static ZONES: LazyLock<Vec<(String, OnceLock<TimeZone>)>> = LazyLock::new(|| {
@@ -19,8 +19,9 @@ static ZONES: LazyLock<Vec<(String, OnceLock<TimeZone>)>> = LazyLock::new(|| {
     names.into_iter().map(|name| (name, OnceLock::new())).collect()
 });
 
-static TABLE: LazyLock<Table> =
-    LazyLock::new(|| Table::parse(include_str!("zones.txt")).expect("the table is generated, and a test reads it"));
+static TABLE: LazyLock<LocationTable> = LazyLock::new(|| {
+    LocationTable::parse(include_str!("zones.txt")).expect("zones.txt is generated and validated by tests")
+});
 
 /// The states whose laws presume that a number with one of their area codes belongs to a resident.
 const PRESUMING_STATES: [&str; 4] = ["US-CT", "US-FL", "US-MD", "US-OK"];
@@ -32,31 +33,31 @@ pub struct Zone(u16);
 /// Every combination of a state or country and a time zone in which a person may be. Empty if the country is unknown.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Location(
-    pub(super) BTreeSet<(Place, Zone)>,
+    pub(super) BTreeSet<(Jurisdiction, Zone)>,
     /// Another state whose hours apply too, because it presumes residence from the area code.
-    Option<Place>,
+    Option<Jurisdiction>,
 );
 
-/// One of the few hundred locations that numbers and ZIP codes have.
+/// The ID of an interned [`Location`]. All numbers and ZIP codes map to a few hundred distinct ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct LocationId(u16);
 
-/// What a client knows about where the called party is.
+/// The called party's address, as far as the client provided it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Address {
-    state: Option<Place>,
+    state: Option<Jurisdiction>,
     zip: Option<LocationId>,
     zone: Option<Zone>,
 }
 
 #[derive(Default)]
-struct Table {
+struct LocationTable {
     locations: Vec<Location>,
     ids: HashMap<Location, LocationId>,
-    /// By [`Area::to_u16`].
+    /// Indexed by [`Area::to_u16`].
     areas: Vec<AreaRow>,
-    states: BTreeMap<Place, Vec<Zone>>,
-    presuming_states: Vec<Place>,
+    states: BTreeMap<Jurisdiction, Vec<Zone>>,
+    presuming_states: Vec<Jurisdiction>,
     /// In ascending order.
     zips: Vec<(RangeInclusive<u32>, LocationId)>,
 }
@@ -64,45 +65,49 @@ struct Table {
 #[derive(Clone)]
 struct AreaRow {
     location: LocationId,
-    /// By exchange, if they differ.
+    /// The location of each exchange, if they differ within the area code.
     exchanges: Option<Box<[LocationId; 1_000]>>,
 }
 
 /// Parses a country (`US`) or a state (`US-TX`, `TX`, `Texas`). Two letters that could be either are rejected.
-pub fn parse_place(field: &'static str, text: &str) -> Result<Place, Invalid> {
+pub fn parse_jurisdiction(field: &'static str, text: &str) -> Result<Jurisdiction, InvalidField> {
     let text = text.trim();
-    let state = Place::state(text).or_else(|| Place::state_named(text));
-    let country = text.parse().ok().filter(|place: &Place| place.is_country()).or_else(|| Place::country_named(text));
+    let state = Jurisdiction::state(text).or_else(|| Jurisdiction::state_named(text));
+    let country = text
+        .parse()
+        .ok()
+        .filter(|place: &Jurisdiction| place.is_country())
+        .or_else(|| Jurisdiction::country_named(text));
     match (state, country) {
-        (Some(state), Some(country)) if text.len() == 2 => Err(Invalid::new(
+        (Some(state), Some(country)) if text.len() == 2 => Err(InvalidField::new(
             field,
             format!("{country} is both a state and a country: write {state} for the state, or the country's name"),
         )),
         _ => state
             .or(country)
-            .ok_or_else(|| Invalid::new(field, "must be a state such as US-TX, or a country such as US")),
+            .ok_or_else(|| InvalidField::new(field, "must be a state such as US-TX, or a country such as US")),
     }
 }
 
 impl Zone {
-    fn named(name: &str) -> Option<Self> {
-        let exact = ZONES.binary_search_by(|(known, _)| known.as_str().cmp(name)).ok();
-        let index = exact.or_else(|| ZONES.iter().position(|(known, _)| known.eq_ignore_ascii_case(name)))?;
+    fn from_name(name: &str) -> Option<Self> {
+        let exact = ZONES.binary_search_by(|(zone_name, _)| zone_name.as_str().cmp(name)).ok();
+        let index = exact.or_else(|| ZONES.iter().position(|(zone_name, _)| zone_name.eq_ignore_ascii_case(name)))?;
         u16::try_from(index).ok().map(Self)
     }
 
-    /// Its IANA name.
+    /// Returns the IANA name.
     pub fn name(self) -> &'static str {
         &ZONES[usize::from(self.0)].0
     }
 
-    /// Its rules.
+    /// Returns the zone's UTC offset rules, loading them on first use.
     pub fn rules(self) -> &'static TimeZone {
         let (name, rules) = &ZONES[usize::from(self.0)];
         rules.get_or_init(|| TimeZoneDatabase::bundled().get(name).expect("the database listed this name"))
     }
 
-    /// Its offsets in some winters and summers. Zones such as America/Detroit and America/New_York have the same.
+    /// Samples winter and summer offsets, to recognize equivalent zones such as America/Detroit and America/New_York.
     fn offsets(self) -> [[Option<Offset>; 2]; 3] {
         let offset =
             |year, month| Some(self.rules().to_offset(Offset::UTC.to_timestamp(date(year, month, 15).into()).ok()?));
@@ -111,22 +116,22 @@ impl Zone {
 }
 
 impl Location {
-    fn of(places: &[Place], zones: &[Zone]) -> Self {
+    fn new(places: &[Jurisdiction], zones: &[Zone]) -> Self {
         Self(places.iter().flat_map(|place| zones.iter().map(|zone| (*place, *zone))).collect(), None)
     }
 
-    /// Each state or country whose hours apply, with each clock on which they do.
-    pub(super) fn sites(&self) -> impl Iterator<Item = (Place, Zone)> {
+    /// Returns each state or country whose hours apply, paired with each time zone to evaluate them in.
+    pub(super) fn place_zones(&self) -> impl Iterator<Item = (Jurisdiction, Zone)> {
         let presumed = self.0.iter().filter_map(move |(_, zone)| Some((self.1?, *zone)));
         self.0.iter().copied().chain(presumed)
     }
 
-    /// Its states or countries, each once.
-    pub fn places(&self) -> BTreeSet<Place> {
-        self.sites().map(|(place, _)| place).collect()
+    /// Returns the distinct states or countries.
+    pub fn places(&self) -> BTreeSet<Jurisdiction> {
+        self.place_zones().map(|(place, _)| place).collect()
     }
 
-    /// Its time zones, each once.
+    /// Returns the distinct time zones.
     pub fn zones(&self) -> BTreeSet<Zone> {
         self.0.iter().map(|(_, zone)| *zone).collect()
     }
@@ -135,7 +140,7 @@ impl Location {
 impl LocationId {
     /// The location of a number, by its first six digits. Toll-free and unassigned area codes are in all US zones.
     #[inline]
-    pub fn of(number: PhoneNumber) -> Self {
+    pub fn for_number(number: PhoneNumber) -> Self {
         let row = &TABLE.areas[usize::from(number.area().to_u16())];
         row.exchanges.as_ref().map_or(row.location, |exchanges| exchanges[(number.to_u64() / 10_000 % 1_000) as usize])
     }
@@ -145,7 +150,7 @@ impl LocationId {
         TABLE.locations.len()
     }
 
-    /// Less than [`LocationId::count`].
+    /// Returns a dense index below [`LocationId::count`].
     #[inline]
     pub fn index(self) -> usize {
         self.0.into()
@@ -155,46 +160,50 @@ impl LocationId {
         &TABLE.locations[self.index()]
     }
 
-    /// Its state, if that presumes residence from the area code.
-    fn presumed_state(self) -> Option<Place> {
+    /// Returns the location's state, if that state presumes residence from the area code.
+    fn presumed_state(self) -> Option<Jurisdiction> {
         self.location().0.iter().map(|(place, _)| *place).find(|place| TABLE.presuming_states.contains(place))
     }
 }
 
 impl Address {
     /// Parses fields that may be empty.
-    pub fn parse(state: &str, zip: &str, time_zone: &str) -> Result<Self, Invalid> {
+    pub fn parse(state: &str, zip: &str, time_zone: &str) -> Result<Self, InvalidField> {
         let parse_state = |text: &str| {
-            let known = Place::state(text).or_else(|| Place::state_named(text));
-            let known = known.filter(|state| TABLE.states.contains_key(state));
-            known.ok_or_else(|| {
-                Invalid::new("state", "must be a US state or a Canadian province, such as TX or Ontario")
+            let parsed = Jurisdiction::state(text).or_else(|| Jurisdiction::state_named(text));
+            let parsed = parsed.filter(|state| TABLE.states.contains_key(state));
+            parsed.ok_or_else(|| {
+                InvalidField::new("state", "must be a US state or a Canadian province, such as TX or Ontario")
             })
         };
         let parse_zip = |text: &str| {
-            let why =
+            let message =
                 "must be a civilian US ZIP code of 5 or 9 digits, with any leading zero; otherwise specify the state";
-            TABLE.zip(text).ok_or_else(|| Invalid::new("zip", why))
+            TABLE.zip(text).ok_or_else(|| InvalidField::new("zip", message))
         };
-        // UTC and EST are what a system sends when it does not know: nobody's clock follows them all year.
+        // Systems send UTC or EST as a placeholder for an unknown zone, not as the called party's year-round local
+        // time.
         let parse_zone = |text: &str| {
-            let known = Zone::named(text).filter(|zone| zone.name().contains('/') && !zone.name().starts_with("Etc/"));
-            known.ok_or_else(|| Invalid::new("time_zone", "must be the IANA name of a place, such as America/Chicago"))
+            let parsed =
+                Zone::from_name(text).filter(|zone| zone.name().contains('/') && !zone.name().starts_with("Etc/"));
+            parsed.ok_or_else(|| {
+                InvalidField::new("time_zone", "must be the IANA name of a place, such as America/Chicago")
+            })
         };
         Ok(Self {
-            state: optional(state, parse_state)?,
-            zip: optional(zip, parse_zip)?,
-            zone: optional(time_zone, parse_zone)?,
+            state: parse_optional(state, parse_state)?,
+            zip: parse_optional(zip, parse_zip)?,
+            zone: parse_optional(time_zone, parse_zone)?,
         })
     }
 
-    /// Whether nothing is known.
+    /// Returns whether no field is set.
     #[inline]
     pub fn is_empty(&self) -> bool {
         self.state.is_none() && self.zip.is_none() && self.zone.is_none()
     }
 
-    /// Whether it replaces the location of the number.
+    /// Returns whether there is a state or ZIP code, which overrides the location derived from the number.
     fn has_place(&self) -> bool {
         self.state.is_some() || self.zip.is_some()
     }
@@ -204,38 +213,41 @@ impl Address {
         !self.has_place() || number.presumed_state().is_some()
     }
 
-    /// Where the person at this address may be. Parts that contradict each other all count.
+    /// Returns where the person at this address may be. If fields contradict each other, all their locations are
+    /// included.
     pub fn locate(&self, number: LocationId) -> Location {
-        let mut sites = self.zip.map_or_else(BTreeSet::new, |zip| zip.location().0.clone());
-        if let Some(state) = self.state.filter(|state| sites.iter().all(|(place, _)| place != state)) {
-            sites.extend(TABLE.states[&state].iter().map(|zone| (state, *zone)));
+        let mut place_zones = self.zip.map_or_else(BTreeSet::new, |zip| zip.location().0.clone());
+        if let Some(state) = self.state.filter(|state| place_zones.iter().all(|(place, _)| place != state)) {
+            place_zones.extend(TABLE.states[&state].iter().map(|zone| (state, *zone)));
         }
-        let presumed =
-            number.presumed_state().filter(|state| self.has_place() && sites.iter().all(|(place, _)| place != state));
-        let known = if self.has_place() { Location(sites, presumed) } else { number.location().clone() };
-        let Some(zone) = self.zone else { return known };
-        let agrees = |place: Place| known.0.iter().any(|site| site.0 == place && site.1.offsets() == zone.offsets());
+        let presumed = number
+            .presumed_state()
+            .filter(|state| self.has_place() && place_zones.iter().all(|(place, _)| place != state));
+        let base = if self.has_place() { Location(place_zones, presumed) } else { number.location().clone() };
+        let Some(zone) = self.zone else { return base };
+        let agrees =
+            |place: Jurisdiction| base.0.iter().any(|pair| pair.0 == place && pair.1.offsets() == zone.offsets());
         // An offshore call center may send its own zone.
-        let is_abroad = |place: Place| {
+        let is_abroad = |place: Jurisdiction| {
             TABLE.states.keys().any(|state| state.country() == place.country())
-                && TABLE.states.values().flatten().all(|known| known.offsets() != zone.offsets())
+                && TABLE.states.values().flatten().all(|base| base.offsets() != zone.offsets())
         };
         let contradicted =
-            known.0.iter().copied().filter(|(place, _)| (self.has_place() || is_abroad(*place)) && !agrees(*place));
-        Location(known.0.iter().map(|(place, _)| (*place, zone)).chain(contradicted).collect(), presumed)
+            base.0.iter().copied().filter(|(place, _)| (self.has_place() || is_abroad(*place)) && !agrees(*place));
+        Location(base.0.iter().map(|(place, _)| (*place, zone)).chain(contradicted).collect(), presumed)
     }
 }
 
-impl Table {
+impl LocationTable {
     fn parse(text: &str) -> Option<Self> {
         let presuming_states =
-            PRESUMING_STATES.iter().map(|state| state.parse::<Place>().ok()).collect::<Option<_>>()?;
+            PRESUMING_STATES.iter().map(|state| state.parse::<Jurisdiction>().ok()).collect::<Option<_>>()?;
         let mut table = Self { presuming_states, ..Self::default() };
         let mut rows = Vec::new();
         for line in text.lines().filter(|line| !line.starts_with('#')) {
             let mut fields = line.split(' ');
             let (kind, zones) =
-                (fields.next()?, fields.next()?.split('&').map(Zone::named).collect::<Option<Vec<_>>>()?);
+                (fields.next()?, fields.next()?.split('&').map(Zone::from_name).collect::<Option<Vec<_>>>()?);
             rows.push((kind, zones, fields.collect::<Vec<_>>()));
         }
         let of_kind = |wanted: &'static str| rows.iter().filter(move |(kind, ..)| *kind == wanted);
@@ -244,30 +256,33 @@ impl Table {
                 table.states.insert(state.parse().ok()?, zones.clone());
             }
         }
-        let states = table.states.iter().filter(|(state, _)| state.country() == Place::UNITED_STATES);
+        let states = table.states.iter().filter(|(state, _)| state.country() == Jurisdiction::UNITED_STATES);
         let all_us_zones: Vec<Zone> = states.flat_map(|(_, zones)| zones).copied().collect();
-        let (unknown, anywhere) =
-            (table.id(Location::default()), table.id(Location::of(&[Place::UNITED_STATES], &all_us_zones)));
+        let (unknown, anywhere) = (
+            table.intern(Location::default()),
+            table.intern(Location::new(&[Jurisdiction::UNITED_STATES], &all_us_zones)),
+        );
         let row = |code| AreaRow { location: if code < 1_000 { unknown } else { anywhere }, exchanges: None };
         table.areas = (0..Area::END).map(row).collect();
         for (_, zones, areas) in of_kind("area") {
             for area in areas {
                 let area: Area = area.parse().ok()?;
-                table.areas[usize::from(area.to_u16())].location = table.id(Location::of(Place::of_area(area), zones));
+                table.areas[usize::from(area.to_u16())].location =
+                    table.intern(Location::new(Jurisdiction::for_area(area), zones));
             }
         }
         for (_, zones, exchanges) in of_kind("exchange") {
             for digits in exchanges {
                 let (area, exchange) =
                     (digits.get(..3)?.parse::<Area>().ok()?, digits.get(3..)?.parse::<usize>().ok()?);
-                let id = table.id(Location::of(Place::of_area(area), zones));
+                let id = table.intern(Location::new(Jurisdiction::for_area(area), zones));
                 let row = &mut table.areas[usize::from(area.to_u16())];
                 *row.exchanges.get_or_insert_with(|| Box::new([row.location; 1_000])).get_mut(exchange)? = id;
             }
         }
         for (_, zones, fields) in of_kind("zip") {
             let (state, ranges) = fields.split_first()?;
-            let id = table.id(Location::of(&[state.parse().ok()?], zones));
+            let id = table.intern(Location::new(&[state.parse().ok()?], zones));
             for range in ranges {
                 let (first, last) = range.split_once('-')?;
                 table.zips.push((first.parse().ok()?..=last.parse().ok()?, id));
@@ -277,7 +292,7 @@ impl Table {
         Some(table)
     }
 
-    fn id(&mut self, location: Location) -> LocationId {
+    fn intern(&mut self, location: Location) -> LocationId {
         *self.ids.entry(location).or_insert_with_key(|location| {
             self.locations.push(location.clone());
             LocationId((self.locations.len() - 1) as u16)

@@ -1,7 +1,9 @@
-//! Policies: the rules that apply to a call besides the DNC lists. They decide whether the hour is legal, and which consent is needed.
+//! Policies: the rules that apply to a call besides the DNC lists. They decide whether the time of day is legal, and
+//! which consent is needed.
 //!
-//! The law is data, with a citation in each row (`hours.txt`, `holidays.txt`, `consent.txt`). A [`Rulebook`] combines it with the
-//! rules that operators and a tenant have added. Missing facts always take the strictest reading.
+//! The laws are stored as data, with a citation in each row (`hours.txt`, `holidays.txt`, `consent.txt`). A
+//! [`Rulebook`] combines them with the rules that operators and a tenant have added. If a fact about the call is
+//! unknown, the strictest case is assumed.
 //!
 //! Start at [`Rulebook::hours`] and [`Rulebook::consent`]. The check pipeline applies their results.
 
@@ -18,17 +20,17 @@ macro_rules! named_enum {
             /// All values, in order.
             pub const ALL: &[Self] = &[$(Self::$variant),+];
 
-            /// Its name in the API.
+            /// Returns the name used in the API.
             pub fn as_str(self) -> &'static str {
                 match self {
                     $(Self::$variant => $text,)+
                 }
             }
 
-            /// Parses a name in any case. The error is about `field`.
-            pub fn parse(field: &'static str, text: &str) -> Result<Self, crate::failure::Invalid> {
+            /// Parses a name case-insensitively. Errors are reported against `field`.
+            pub fn parse(field: &'static str, text: &str) -> Result<Self, crate::failure::InvalidField> {
                 let known = Self::ALL.iter().find(|known| known.as_str().eq_ignore_ascii_case(text.trim()));
-                known.copied().ok_or_else(|| crate::failure::Invalid::new(field, concat!("must be ", $expected)))
+                known.copied().ok_or_else(|| crate::failure::InvalidField::new(field, concat!("must be ", $expected)))
             }
         }
     };
@@ -47,11 +49,11 @@ mod tests;
 mod window;
 
 pub use self::call::{CallOptions, CallProfile, Channel, Purpose, Technology};
-pub use self::consent::{Consent, ConsentNeed, ConsentRule};
+pub use self::consent::{Consent, ConsentRequirement, ConsentRule};
 pub use self::holidays::Holiday;
 pub use self::hours::{Compliance, Hours, Restriction};
 pub use self::line_type::{LineFile, LineType};
-pub use self::location::{Address, Location, LocationId, Zone, parse_place};
+pub use self::location::{Address, Location, LocationId, Zone, parse_jurisdiction};
 pub use self::rules::{Closure, CustomRules, HoursRule, RuleSource, Rulebook};
 pub use self::settings::{Mode, PolicySettings};
 pub use self::window::Window;

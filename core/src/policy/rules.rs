@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 use super::{ConsentRule, Window, holidays};
 use crate::codec;
 use crate::ids::TenantId;
-use crate::place::Place;
+use crate::place::Jurisdiction;
 use crate::tenant::DEFAULT_TENANT_ID;
 use crate::view::View;
 
@@ -20,31 +20,35 @@ const HOURS: &str = include_str!("hours.txt");
 const CONSENT: &str = include_str!("consent.txt");
 
 static BUILT_IN: LazyLock<CustomRules> = LazyLock::new(|| CustomRules {
-    hours: super::rows(HOURS).map(|row| HoursRule::parse(&row).expect("a test reads every row")).collect(),
-    consent: super::rows(CONSENT).map(|row| ConsentRule::parse(&row).expect("a test reads every row")).collect(),
+    hours: super::rows(HOURS)
+        .map(|row| HoursRule::parse(&row).expect("the built-in rows are validated by tests"))
+        .collect(),
+    consent: super::rows(CONSENT)
+        .map(|row| ConsentRule::parse(&row).expect("the built-in rows are validated by tests"))
+        .collect(),
     closures: Vec::new(),
 });
 static BUILT_IN_HASH: LazyLock<u64> = LazyLock::new(|| xxh3_64([HOURS, CONSENT, holidays::TEXT].concat().as_bytes()));
-static NONE: CustomRules = CustomRules { hours: Vec::new(), consent: Vec::new(), closures: Vec::new() };
+static NO_RULES: CustomRules = CustomRules { hours: Vec::new(), consent: Vec::new(), closures: Vec::new() };
 
 named_enum! {
     /// Where a rule comes from.
     RuleSource, "built_in, global or tenant" {
-        /// This release.
+        /// Shipped with this release.
         BuiltIn = "built_in",
-        /// An operator, for all tenants. It replaces a built-in rule with the same or an earlier date.
+        /// Added by an operator for all tenants. It replaces a built-in rule with the same or an earlier date.
         Global = "global",
-        /// The tenant. It applies in addition to the others.
+        /// Added by the tenant. It applies in addition to the others.
         Tenant = "tenant",
     }
 }
 
-/// The calling hours of a country or state, from a day on.
+/// The calling hours of a country or state, starting on a given date.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HoursRule {
-    /// Where it applies.
-    pub place: Place,
-    /// Its first local day, if that is known.
+    /// The country or state where the rule applies.
+    pub place: Jurisdiction,
+    /// The local date on which the rule takes effect, if known.
     pub effective: Option<Date>,
     /// Whether manual calls are exempt.
     pub automated_only: bool,
@@ -56,20 +60,20 @@ pub struct HoursRule {
     pub sunday: Window,
     /// A further limit on legal holidays.
     pub holidays: Option<Window>,
-    /// The law or company policy behind it.
+    /// The law or company policy that the rule is based on.
     pub citation: String,
 }
 
-/// A period without any calls to a place. Its ends are whole minutes.
+/// A period in which no calls to a jurisdiction are allowed. It starts and ends on whole minutes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Closure {
-    /// Where it applies.
-    pub place: Place,
-    /// Its start.
+    /// The country or state that is closed.
+    pub place: Jurisdiction,
+    /// The start of the period (inclusive).
     pub start: Timestamp,
-    /// Its end, if it has one.
+    /// The end of the period (exclusive), or `None` if it is indefinite.
     pub end: Option<Timestamp>,
-    /// Why.
+    /// The reason shown in results, such as an emergency.
     pub reason: String,
 }
 
@@ -81,7 +85,7 @@ pub struct CustomRules {
     pub hours: Vec<HoursRule>,
     /// Consent requirements.
     pub consent: Vec<ConsentRule>,
-    /// Closures.
+    /// No-call periods.
     pub closures: Vec<Closure>,
 }
 
@@ -93,14 +97,14 @@ pub struct Rulebook<'a> {
 }
 
 impl CustomRules {
-    /// Whether there are none.
+    /// Returns whether there are no rules or closures.
     pub fn is_empty(&self) -> bool {
-        *self == NONE
+        *self == NO_RULES
     }
 }
 
 impl HoursRule {
-    /// Its window on a day of the week, without holidays.
+    /// Returns the window for a day of the week, ignoring holidays.
     pub(super) fn window(&self, weekday: Weekday) -> Window {
         match weekday {
             Weekday::Saturday => self.saturday,
@@ -130,10 +134,10 @@ impl HoursRule {
 
 impl<'a> Rulebook<'a> {
     /// The rules of a tenant. The global ones are stored with the default tenant.
-    pub fn of(view: &'a View, tenant: TenantId) -> Self {
+    pub fn for_tenant(view: &'a View, tenant: TenantId) -> Self {
         Self {
-            global: view.tenant(DEFAULT_TENANT_ID).map_or(&NONE, |tenant| &tenant.options.global_rules),
-            own: view.tenant(tenant).map_or(&NONE, |tenant| &tenant.options.policies.rules),
+            global: view.tenant(DEFAULT_TENANT_ID).map_or(&NO_RULES, |tenant| &tenant.options.global_rules),
+            own: view.tenant(tenant).map_or(&NO_RULES, |tenant| &tenant.options.policies.rules),
         }
     }
 
@@ -149,7 +153,7 @@ impl<'a> Rulebook<'a> {
         format!("{REVIEWED_ON}.{:08x}", hash.digest() >> 32)
     }
 
-    /// Among the rules that `matches` selects, those in force on a day: the law's, and the tenant's own.
+    /// Returns the matching rules in effect on `day`: the latest built-in or global rule, and the latest tenant rule.
     pub(super) fn in_force<R>(
         self,
         rules: fn(&'a CustomRules) -> &'a [R],
@@ -157,7 +161,7 @@ impl<'a> Rulebook<'a> {
         day: Date,
         matches: impl Fn(&R) -> bool,
     ) -> [Option<&'a R>; 2] {
-        // Of equal dates, `max_by_key` takes the last, so a global rule wins.
+        // On equal dates `max_by_key` returns the last element, so a global rule wins.
         let latest = |sources: &[&'a CustomRules]| {
             let all = sources.iter().flat_map(|source| rules(source));
             all.filter(|rule| matches(rule) && effective(rule) <= Some(day)).max_by_key(|rule| effective(rule))

@@ -9,15 +9,15 @@ use crate::scope_name;
 use crate::tenant::TenantOptions;
 
 named_enum! {
-    /// What a policy does.
+    /// How a policy affects checks.
     #[derive(Default)]
     Mode, "off, report or enforce" {
-        /// Nothing.
+        /// The policy is not evaluated.
         Off = "off",
-        /// Results show what it found.
+        /// Results include the policy's findings, but the verdict is unchanged.
         #[default]
         Report = "report",
-        /// It also turns CLEAR into UNKNOWN.
+        /// Like `Report`, but a violation also turns CLEAR into UNKNOWN.
         Enforce = "enforce",
     }
 }
@@ -30,11 +30,11 @@ pub struct PolicySettings {
     pub hours: Mode,
     /// The mode for consent.
     pub consent: Mode,
-    /// The kind of its calls, unless the campaign or the request says otherwise.
+    /// The default call profile, which a campaign or a request can override.
     pub defaults: CallProfile,
-    /// The spelling and defaults of campaigns, by their [`scope_name::key`].
+    /// Each campaign's display name and default profile, keyed by [`scope_name::key`].
     pub campaigns: BTreeMap<String, (String, CallProfile)>,
-    /// Its own rules and closures.
+    /// The tenant's own rules and no-call periods.
     pub rules: CustomRules,
 }
 
@@ -46,23 +46,24 @@ impl PolicySettings {
 }
 
 impl TenantOptions {
-    /// The profile of a call, with the defaults of its campaign and tenant.
+    /// Fills in a call's profile from the defaults of its campaign, then of its tenant.
     ///
-    /// A campaign that is not among the declared ones may be a misspelling of any, so it gets no default that one of them changes.
-    pub fn profile_of(&self, given: CallProfile, campaign: Option<&str>) -> CallProfile {
+    /// An undeclared campaign may be a misspelling of any declared one, so it does not get a tenant default that some
+    /// campaign overrides.
+    pub fn resolve_profile(&self, requested: CallProfile, campaign: Option<&str>) -> CallProfile {
         let PolicySettings { mut defaults, ref campaigns, .. } = self.policies;
-        let Some(name) = campaign.filter(|_| !campaigns.is_empty()) else { return given.or(defaults) };
-        if let Some((_, own)) = scope_name::key(name).and_then(|key| campaigns.get(&key)) {
-            return given.or(*own).or(defaults);
+        let Some(name) = campaign.filter(|_| !campaigns.is_empty()) else { return requested.or(defaults) };
+        if let Some((_, configured)) = scope_name::key(name).and_then(|key| campaigns.get(&key)) {
+            return requested.or(*configured).or(defaults);
         }
         if self.campaigns.spellings().len() == 0 || self.campaigns.resolve(name).is_none() {
             for (_, other) in campaigns.values() {
                 let other = other.or(defaults);
-                defaults.channel.take_if(|own| other.channel != Some(*own));
-                defaults.purpose.take_if(|own| other.purpose != Some(*own));
-                defaults.technology.take_if(|own| other.technology != Some(*own));
+                defaults.channel.take_if(|configured| other.channel != Some(*configured));
+                defaults.purpose.take_if(|configured| other.purpose != Some(*configured));
+                defaults.technology.take_if(|configured| other.technology != Some(*configured));
             }
         }
-        given.or(defaults)
+        requested.or(defaults)
     }
 }

@@ -13,10 +13,10 @@ fn utc(text: &str) -> Timestamp {
 
 fn location(prefix: &str, [state, zip, zone]: [&str; 3]) -> Location {
     let number = PhoneNumber::parse(&format!("{prefix}0123")).unwrap();
-    Address::parse(state, zip, zone).unwrap().locate(LocationId::of(number))
+    Address::parse(state, zip, zone).unwrap().locate(LocationId::for_number(number))
 }
 
-/// `until TIME`, or `from TIME: RULE`.
+/// Formats the result as `until TIME` if calls are allowed, or else `from TIME: RULE`.
 fn hours(book: Rulebook<'_>, location: &Location, at: &str) -> String {
     match book.hours(location, None, utc(at)) {
         Hours::Open { until } => format!("until {}", until.strftime("%m-%d %H:%M")),
@@ -85,13 +85,13 @@ fn a_state_that_presumes_residence_from_the_area_code_applies_besides_the_addres
     for (prefix, state) in [("203555", "US-CT"), ("305555", "US-FL"), ("410555", "US-MD"), ("405555", "US-OK")] {
         let moved = location(prefix, new_jersey);
         assert!(hours(book, &moved, at).contains(state), "{state}");
-        assert_eq!(book.hours_of_call(&moved, None, utc(at)).0, Compliance::Doubtful);
+        assert_eq!(book.hours_compliance(&moved, None, utc(at)).0, Compliance::Doubtful);
     }
     assert_eq!(hours(book, &location("617555", new_jersey), at), "until 01-15 02:00");
     assert_eq!(hours(book, &location("305555", ["", "75201", ""]), at), "until 01-15 02:00");
     // Florida allows 19:30, but that does not excuse a call to Pennsylvania.
     let pennsylvania = location("305555", ["PA", "", ""]);
-    assert_eq!(book.hours_of_call(&pennsylvania, None, utc("2026-12-16T00:30")).0, Compliance::Broken);
+    assert_eq!(book.hours_compliance(&pennsylvania, None, utc("2026-12-16T00:30")).0, Compliance::Broken);
 }
 
 #[test]
@@ -122,36 +122,36 @@ fn a_closure_ends_the_window_before_it_and_delays_the_next() {
 #[test]
 fn a_call_breaks_the_hours_only_if_no_missing_fact_could_allow_it() {
     let none = CustomRules::default();
-    let of = |prefix, technology, at| {
-        Rulebook { global: &none, own: &none }.hours_of_call(&location(prefix, [""; 3]), technology, utc(at)).0
+    let compliance = |prefix, technology, at| {
+        Rulebook { global: &none, own: &none }.hours_compliance(&location(prefix, [""; 3]), technology, utc(at)).0
     };
-    assert_eq!(of("201555", None, "2026-01-14T05:00"), Compliance::Broken);
-    assert_eq!(of("800555", None, "2026-01-14T15:00"), Compliance::Doubtful);
-    let saturday =
-        [None, Some(Technology::Manual), Some(Technology::AiVoice)].map(|it| of("207555", it, "2026-01-10T15:00"));
+    assert_eq!(compliance("201555", None, "2026-01-14T05:00"), Compliance::Broken);
+    assert_eq!(compliance("800555", None, "2026-01-14T15:00"), Compliance::Doubtful);
+    let saturday = [None, Some(Technology::Manual), Some(Technology::AiVoice)]
+        .map(|technology| compliance("207555", technology, "2026-01-10T15:00"));
     assert_eq!(saturday, [Compliance::Doubtful, Compliance::Met, Compliance::Broken]);
 }
 
 #[test]
 fn the_weekly_window_combines_all_rules() {
     let none = CustomRules::default();
-    let of = |prefix| {
+    let weekly = |prefix| {
         Rulebook { global: &none, own: &none }.weekly_window(&location(prefix, [""; 3]), None, utc("2026-12-01T00:00"))
     };
-    assert_eq!(of("201555"), "daily 08:00-21:00");
-    assert_eq!(of("401555"), "Mon-Fri 09:00-18:00, Sat 10:00-17:00, not on holidays");
-    assert_eq!(of("+44207946"), "unknown");
+    assert_eq!(weekly("201555"), "daily 08:00-21:00");
+    assert_eq!(weekly("401555"), "Mon-Fri 09:00-18:00, Sat 10:00-17:00, not on holidays");
+    assert_eq!(weekly("+44207946"), "unknown");
 }
 
 #[test]
-fn an_address_that_locates_nobody_is_rejected() {
+fn invalid_or_ambiguous_address_is_rejected() {
     for [state, zip, zone] in
         [["XX", "", ""], ["", "7030", ""], ["", "09001", ""], ["", "K1A 0B1", ""], ["", "", "UTC"], ["", "", "EST"]]
     {
         assert!(Address::parse(state, zip, zone).is_err(), "{state}{zip}{zone}");
     }
-    assert!(parse_place("place", "CA").is_err() && parse_place("place", "LA").is_err());
-    let places = ["Canada", "us-ca", "TX", "US"].map(|text| parse_place("place", text).unwrap().to_string());
+    assert!(parse_jurisdiction("place", "CA").is_err() && parse_jurisdiction("place", "LA").is_err());
+    let places = ["Canada", "us-ca", "TX", "US"].map(|text| parse_jurisdiction("place", text).unwrap().to_string());
     assert_eq!(places, ["CA", "US-CA", "US-TX", "US"]);
 }
 
@@ -183,11 +183,11 @@ fn a_misspelled_campaign_gets_no_default_that_another_campaign_changes() {
     let mut options = TenantOptions::default();
     options.policies.defaults = profile("manual");
     options.policies.campaigns.insert("blast".into(), ("Blast".into(), profile("prerecorded")));
-    let of = |options: &TenantOptions, campaign| options.profile_of(CallProfile::default(), campaign);
+    let resolve = |options: &TenantOptions, campaign| options.resolve_profile(CallProfile::default(), campaign);
     assert_eq!(
-        [None, Some("BLAST"), Some("blsat")].map(|it| of(&options, it)),
+        [None, Some("BLAST"), Some("blsat")].map(|campaign| resolve(&options, campaign)),
         ["manual", "prerecorded", ""].map(profile)
     );
     options.campaigns.insert("renewals");
-    assert_eq!(of(&options, Some("renewals")), profile("manual"));
+    assert_eq!(resolve(&options, Some("renewals")), profile("manual"));
 }

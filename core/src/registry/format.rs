@@ -5,30 +5,31 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// The forms that a list file can have.
+/// The format of a list file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Format {
-    /// `NPA,7digits`, one number a line: the national registry's full list.
+    /// `NPA,7digits`, one number per line: the National DNC Registry's full list.
     FtcFlat,
-    /// One number a line, as digits or as people type it. Lines of this kind and of the one above may stand in one file.
+    /// One number per line, as plain digits or with punctuation. A file may mix these lines with [`Self::FtcFlat`]
+    /// lines.
     Digits,
-    /// Tags: `<ph val='5550100' />` within `<ac val='416'>` within `<list>`.
+    /// Nested elements: `<ph val='5550100' />` within `<ac val='416'>` within `<list>`.
     Xml,
-    /// Columns under a header, one or more of which hold phone numbers.
+    /// CSV with a header row and one or more phone number columns.
     Csv,
     /// `10digits,time,A` or `NPA,7digits,time,D`: the national registry's change list.
     Change,
-    /// As a column mapping describes.
+    /// A layout described by a column mapping.
     Mapped,
-    /// An address book: the numbers of its people.
+    /// A vCard address book. The contacts' phone numbers make up the list.
     Vcard,
 }
 
-/// A text that names no format.
+/// An error parsing a [`Format`] name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("unknown list format: expected ftc_flat, digits, xml, csv, vcard, change or mapped")]
-pub struct UnknownFormatName;
+pub struct ParseFormatError;
 
 // === impl Format ===
 
@@ -54,12 +55,12 @@ impl fmt::Display for Format {
 }
 
 impl FromStr for Format {
-    type Err = UnknownFormatName;
+    type Err = ParseFormatError;
 
-    fn from_str(text: &str) -> Result<Self, UnknownFormatName> {
+    fn from_str(text: &str) -> Result<Self, ParseFormatError> {
         [Self::FtcFlat, Self::Digits, Self::Xml, Self::Csv, Self::Change, Self::Mapped, Self::Vcard]
             .into_iter()
             .find(|format| format.as_str() == text)
-            .ok_or(UnknownFormatName)
+            .ok_or(ParseFormatError)
     }
 }

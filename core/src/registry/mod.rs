@@ -1,7 +1,7 @@
-//! Registries: what kinds there are, what the catalog knows of each, and what state it is in.
+//! Registries: named sources of phone numbers, with their kinds, settings, list versions and state.
 
 mod format;
-mod moment;
+mod list_time;
 mod objection;
 mod settings;
 mod states;
@@ -15,108 +15,114 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::format::{Format, UnknownFormatName};
-pub use self::moment::Moment;
+pub use self::format::{Format, ParseFormatError};
+pub use self::list_time::ListTime;
 pub use self::objection::Objection;
 pub use self::settings::{
-    Fetch, Guard, KEEP_VERSIONS, MAX_LIST_AGE_DAYS, Reading, Schedule, SealedKey, Settings, Subscription,
+    DEFAULT_KEEP_VERSIONS, FetchSettings, Guard, MAX_LIST_AGE_DAYS, ParseSettings, Schedule, SealedKey, Settings,
+    Subscription,
 };
 pub use self::states::StateList;
 pub use self::sync::{Claim, ExpiryNotice, MAX_HISTORY, Outcome, SyncRecord, SyncState, Trigger};
-pub use self::version::{Additions, Content, Coverage, Extent, LoadReport, Source, Version, VersionState};
-pub use self::waiver::{MAX_WAIVERS, Waiver, end_where_covered};
+pub use self::version::{Additions, Content, Coverage, CoverageUnion, LoadReport, Source, Version, VersionState};
+pub use self::waiver::{MAX_WAIVERS, Waiver, prune_waivers};
 use crate::ids::{RegistryId, TenantId, VersionId};
 use crate::policy::LineFile;
 
-/// Longest name of a registry, in characters.
-pub const MAX_NAME: usize = 64;
+/// The maximum length of a registry name, in characters.
+pub const MAX_NAME_LEN: usize = 64;
 
-/// Whose numbers a registry holds.
+/// The type of list that a registry contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum RegistryKind {
-    /// A country's own registry. A number that none of these covers can never be CLEAR.
+    /// A national DNC registry. By default, a number that no federal registry covers cannot be CLEAR.
     Federal,
-    /// A state's registry.
+    /// A state DNC registry.
     State,
-    /// The caller's own opt-outs: live, entry by entry.
+    /// A tenant's internal DNC list: opt-outs that are written individually instead of imported as versions.
     Internal,
-    /// People who sue.
+    /// Known litigants.
     Litigation,
     /// Wireless and ported numbers.
     Wireless,
     /// Lists that partners share.
     Partner,
-    /// One of the files that tell wireless numbers from landlines. It never lists a number. Needs feature level 5.
+    /// A file that distinguishes wireless numbers from landlines. It never makes a number LISTED. Needs feature
+    /// level 5.
     LineType(LineFile),
 }
 
-/// One registry, as the catalog has it.
+/// A registry's record in the catalog.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Registry {
-    /// Its number, which entries and blocks carry.
+    /// The ID that opt-outs and list blocks refer to.
     pub id: RegistryId,
-    /// Its name, unique in the cluster for good: evidence names it.
+    /// The name. It is unique in the cluster and never reused, because evidence refers to it.
     pub name: String,
-    /// Whose numbers it holds.
+    /// The type of list.
     pub kind: RegistryKind,
-    /// The tenant that it belongs to; none means that it is shared by those who hold it.
+    /// The owning tenant, or `None` if the registry is shared by all tenants that subscribe to it.
     pub owner: Option<TenantId>,
-    /// What can be changed.
+    /// The mutable settings.
     pub settings: Settings,
-    /// Counts the changes of the settings: an update names the edition that it was made from.
+    /// The resource version of the settings. An update specifies the edition that it is based on, to detect lost
+    /// updates.
     pub edition: u64,
-    /// Whether it was given up. It stays in the catalog, for answers of the past name it.
+    /// Whether the registry was retired. It stays in the catalog, because past results refer to it.
     pub retired: bool,
-    /// When it was made, milliseconds since 1970.
+    /// The creation time, in Unix milliseconds.
     pub created_ms: u64,
-    /// The version that answers checks.
+    /// The version that serves checks.
     pub active: Option<VersionId>,
-    /// The version that did so before: it stays resident until all have changed over.
+    /// The previously active version. It stays in memory until all processes have switched over.
     pub previous: Option<VersionId>,
-    /// A version that is to become resident, so that it can be made active again.
-    pub summoned: Option<VersionId>,
-    /// All versions, by id.
+    /// A version that nodes should load into memory, so that it can be reactivated.
+    #[serde(rename = "summoned")]
+    pub preloading: Option<VersionId>,
+    /// All versions, by ID.
     pub versions: BTreeMap<VersionId, Version>,
-    /// Where it stands with its syncs.
+    /// The sync status and history.
     pub sync: SyncState,
-    /// What versions spoke for that answered checks and were given up since; those that are kept say it themselves.
+    /// The combined coverage of versions that were once active and have been discarded. Retained versions store their
+    /// own.
     #[serde(default)]
-    pub given_up: Extent,
+    #[serde(rename = "given_up")]
+    pub discarded_coverage: CoverageUnion,
 }
 
-/// What state a registry is in.
+/// The status of a registry, as reported by the API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RegistryState {
-    /// It is consulted.
+    /// Enabled and used in checks.
     Active,
-    /// It is not consulted.
+    /// Disabled.
     Inactive,
-    /// A router fetches its list.
+    /// A router is fetching its list.
     Syncing,
-    /// Its last sync failed; what was active before still is.
+    /// The last sync failed. The active version is unchanged.
     Error,
-    /// It was given up.
+    /// Taken out of service.
     Retired,
 }
 
-/// Text that names no kind of registry.
+/// An error parsing a [`RegistryKind`].
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error(
     "the registry type must be federal, state, internal, litigation, wireless, partner, wireless_blocks, \
      ported_to_wireless or ported_to_landline"
 )]
-pub struct UnknownKind;
+pub struct ParseRegistryKindError;
 
-/// A name that no registry can have.
+/// An invalid registry name.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-pub enum BadName {
-    /// Nothing there.
+pub enum NameError {
+    /// The name is empty.
     #[error("a registry needs a name")]
     Empty,
-    /// Too long.
-    #[error("a name must be at most {MAX_NAME} characters")]
+    /// The name is longer than [`MAX_NAME_LEN`].
+    #[error("a name must be at most {MAX_NAME_LEN} characters")]
     TooLong,
-    /// Other characters than those allowed.
+    /// The name contains a disallowed character, or starts with punctuation.
     #[error(
         "a name may contain only lowercase letters, digits, '-', '_' and '.', and must start with a \
          letter or digit"
@@ -124,15 +130,17 @@ pub enum BadName {
     Characters,
 }
 
-/// Checks a name for a registry.
-pub fn check_name(name: &str) -> Result<(), BadName> {
+/// Validates a registry name.
+pub fn check_name(name: &str) -> Result<(), NameError> {
     let mut characters = name.bytes();
-    let plain = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit();
+    let is_alphanumeric = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit();
     match characters.next() {
-        None => Err(BadName::Empty),
-        Some(_) if name.len() > MAX_NAME => Err(BadName::TooLong),
-        Some(first) if plain(first) && characters.all(|b| plain(b) || b"-_.".contains(&b)) => Ok(()),
-        Some(_) => Err(BadName::Characters),
+        None => Err(NameError::Empty),
+        Some(_) if name.len() > MAX_NAME_LEN => Err(NameError::TooLong),
+        Some(first) if is_alphanumeric(first) && characters.all(|b| is_alphanumeric(b) || b"-_.".contains(&b)) => {
+            Ok(())
+        }
+        Some(_) => Err(NameError::Characters),
     }
 }
 
@@ -152,18 +160,18 @@ impl RegistryKind {
         RegistryKind::LineType(LineFile::PortedToLandline),
     ];
 
-    /// Whether it holds line types instead of numbers that must not be called.
+    /// Returns whether this kind contains line types instead of numbers that must not be called.
     pub fn is_line_type(self) -> bool {
         matches!(self, RegistryKind::LineType(_))
     }
 
-    /// Whether it is the list of a country or a state, which must cover all of its place.
+    /// Returns whether this is a federal or state list, which must cover its entire jurisdiction.
     pub fn is_official(self) -> bool {
         matches!(self, RegistryKind::Federal | RegistryKind::State)
     }
 
-    /// Whether its lists grow too old for a call.
-    pub fn ages(self) -> bool {
+    /// Returns whether lists of this kind become too old to clear a call.
+    pub fn can_expire(self) -> bool {
         self.is_official() || self == RegistryKind::Litigation
     }
 
@@ -172,17 +180,18 @@ impl RegistryKind {
         matches!(self, RegistryKind::State | RegistryKind::Litigation)
     }
 
-    /// Whether entries change one by one; otherwise they come as versions.
-    pub fn is_live(self) -> bool {
+    /// Returns whether entries are written individually instead of imported as versions.
+    pub fn is_internal(self) -> bool {
         self == RegistryKind::Internal
     }
 
-    /// Whether a list can be a part of what it holds, to be added to the rest. A country's or a state's list is all that it covers.
-    pub fn takes_additions(self) -> bool {
+    /// Returns whether a partial list can be added to the existing content. A federal or state list is always complete
+    /// for the areas that it covers.
+    pub fn accepts_additions(self) -> bool {
         matches!(self, RegistryKind::Litigation | RegistryKind::Wireless | RegistryKind::Partner)
     }
 
-    /// The word for it in requests and answers.
+    /// Returns the name used in the API.
     pub fn as_str(self) -> &'static str {
         match self {
             RegistryKind::Federal => "federal",
@@ -205,17 +214,17 @@ impl fmt::Display for RegistryKind {
 }
 
 impl FromStr for RegistryKind {
-    type Err = UnknownKind;
+    type Err = ParseRegistryKindError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        RegistryKind::ALL.into_iter().find(|kind| kind.as_str() == text).ok_or(UnknownKind)
+        RegistryKind::ALL.into_iter().find(|kind| kind.as_str() == text).ok_or(ParseRegistryKindError)
     }
 }
 
 // === impl RegistryState ===
 
 impl RegistryState {
-    /// The word for it in answers.
+    /// Returns the name used in the API.
     pub fn as_str(self) -> &'static str {
         match self {
             RegistryState::Active => "active",
@@ -230,13 +239,13 @@ impl RegistryState {
 // === impl Registry ===
 
 impl Registry {
-    /// The active version, with what it holds.
+    /// Returns the ID and content summary of the active version.
     pub fn active_version(&self) -> Option<(VersionId, &Content)> {
         let id = self.active?;
         Some((id, self.versions.get(&id)?.content()?))
     }
 
-    /// Its state at a time.
+    /// Returns the registry's status at `now_ms`.
     pub fn state_at(&self, now_ms: u64) -> RegistryState {
         if self.retired {
             RegistryState::Retired
@@ -251,56 +260,58 @@ impl Registry {
         }
     }
 
-    /// Whether checks are answered from its lists.
-    pub fn is_consulted(&self) -> bool {
+    /// Returns whether checks use this registry's lists.
+    pub fn is_in_use(&self) -> bool {
         self.settings.enabled && !self.retired
     }
 
-    /// All that it ever covered while it answered checks.
-    pub fn once_covered(&self) -> Extent {
-        let mut covered = self.given_up.clone();
-        let answered = self.versions.values().filter(|version| self.has_answered(version));
-        answered.filter_map(Version::content).for_each(|content| covered.add(&content.coverage));
+    /// Returns the combined coverage of every version that has ever been active.
+    pub fn ever_covered(&self) -> CoverageUnion {
+        let mut covered = self.discarded_coverage.clone();
+        let activated = self.versions.values().filter(|version| self.was_ever_active(version));
+        activated.filter_map(Version::content).for_each(|content| covered.add(&content.coverage));
         covered
     }
 
-    /// Gives a version up. What it covered is remembered, if it ever answered checks.
-    pub fn give_up(&mut self, id: VersionId) {
+    /// Discards a version. If it was ever active, its coverage is remembered.
+    pub fn discard_version(&mut self, id: VersionId) {
         let Some(version) = self.versions.get(&id) else {
             return;
         };
-        if let Some(content) = version.content().filter(|_| self.has_answered(version)) {
-            self.given_up.add(&content.coverage);
+        if let Some(content) = version.content().filter(|_| self.was_ever_active(version)) {
+            self.discarded_coverage.add(&content.coverage);
         }
         if let Some(version) = self.versions.get_mut(&id) {
             version.state = VersionState::Discarded;
         }
     }
 
-    fn has_answered(&self, version: &Version) -> bool {
+    fn was_ever_active(&self, version: &Version) -> bool {
         version.activated_ms > 0 || [self.active, self.previous].contains(&Some(version.id))
     }
 
-    /// The versions whose content must stay: every one that is complete, for it can become active at any time until it
-    /// is discarded; and those in the making, with what they are made from.
-    pub fn kept(&self) -> BTreeSet<VersionId> {
-        let mut kept: BTreeSet<VersionId> = self.active.into_iter().chain(self.previous).chain(self.summoned).collect();
-        kept.extend(self.versions.values().filter(|v| v.content().is_some()).map(|v| v.id));
-        let making = self.versions.values().filter(|v| v.state == VersionState::Staging);
-        kept.extend(making.flat_map(|v| [Some(v.id), v.parent()]).flatten());
-        kept
+    /// Returns the versions whose data must be kept: every sealed version, since it can be activated until it is
+    /// discarded, and every staging version with its parent.
+    pub fn retained_versions(&self) -> BTreeSet<VersionId> {
+        let mut retained: BTreeSet<VersionId> =
+            self.active.into_iter().chain(self.previous).chain(self.preloading).collect();
+        retained.extend(self.versions.values().filter(|v| v.content().is_some()).map(|v| v.id));
+        let staging = self.versions.values().filter(|v| v.state == VersionState::Staging);
+        retained.extend(staging.flat_map(|v| [Some(v.id), v.parent()]).flatten());
+        retained
     }
 
-    /// The complete versions that nothing needs any more: not among the newest, not active, not on their way to be.
-    pub fn outdated(&self) -> Vec<VersionId> {
+    /// Returns the sealed versions that can be discarded: those that are not among the newest, not in use, not being
+    /// reactivated, and not the parent of a staging version.
+    pub fn obsolete_versions(&self) -> Vec<VersionId> {
         let sealed = || self.versions.values().filter(|v| v.content().is_some()).map(|v| v.id);
-        // Ids count up, so the newest come last.
+        // IDs increase, so the newest come last.
         let newest = sealed().rev().take(usize::from(self.settings.keep_versions.max(1)));
         let mut needed: BTreeSet<VersionId> =
-            self.active.into_iter().chain(self.previous).chain(self.summoned).collect();
+            self.active.into_iter().chain(self.previous).chain(self.preloading).collect();
         needed.extend(newest);
-        let making = self.versions.values().filter(|v| v.state == VersionState::Staging);
-        needed.extend(making.filter_map(Version::parent));
+        let staging = self.versions.values().filter(|v| v.state == VersionState::Staging);
+        needed.extend(staging.filter_map(Version::parent));
         sealed().filter(|id| !needed.contains(id)).collect()
     }
 }
@@ -310,21 +321,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_plain() {
+    fn names_are_validated() {
         assert_eq!(check_name("federal"), Ok(()));
         assert_eq!(check_name("tx-state_1.2"), Ok(()));
-        assert_eq!(check_name(""), Err(BadName::Empty));
-        assert_eq!(check_name(&"x".repeat(65)), Err(BadName::TooLong));
+        assert_eq!(check_name(""), Err(NameError::Empty));
+        assert_eq!(check_name(&"x".repeat(65)), Err(NameError::TooLong));
         for bad in ["-x", "Federal", "a b", "a/b", "é"] {
-            assert_eq!(check_name(bad), Err(BadName::Characters), "{bad}");
+            assert_eq!(check_name(bad), Err(NameError::Characters), "{bad}");
         }
     }
 
     #[test]
-    fn every_kind_reads_back_from_its_word() {
+    fn kind_names_round_trip() {
         for kind in RegistryKind::ALL {
             assert_eq!(kind.as_str().parse(), Ok(kind));
         }
-        assert_eq!("county".parse::<RegistryKind>(), Err(UnknownKind));
+        assert_eq!("county".parse::<RegistryKind>(), Err(ParseRegistryKindError));
     }
 }

@@ -1,4 +1,4 @@
-//! What speaks against a load: it waits until somebody says that it is right.
+//! Objections: failed safety checks that keep an imported list from becoming active until an operator forces it.
 
 use std::fmt;
 
@@ -7,63 +7,67 @@ use serde::{Deserialize, Serialize};
 
 use crate::area::Area;
 
-/// Areas that a message names; the others are counted.
-const NAMED: usize = 10;
+/// A message names at most this many areas, and counts the rest.
+const MAX_AREAS_SHOWN: usize = 10;
 
-/// Why a load is not to replace what answers checks, unless it is forced. Where no area is named, it is the whole registry.
+/// A reason why an import must not replace the active version unless it is forced. If no area is given, it applies to
+/// the whole registry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Objection {
-    /// What answers now is newer.
+    /// The imported list is older than the active version.
     Older {
-        /// Where.
+        /// The affected areas.
         areas: Vec<Area>,
-        /// The date of the list.
+        /// The date of the imported list.
         list: Date,
-        /// The date of what answers now.
-        known: Date,
+        /// The date through which the active version has data.
+        #[serde(rename = "known")]
+        current_through: Date,
     },
-    /// Changes may be missing between what answers now and these.
+    /// Change lists may be missing between the active version and the imported changes.
     Gap {
-        /// Where.
+        /// The affected areas.
         areas: Vec<Area>,
-        /// The day of the last change that is known.
-        known: Date,
-        /// The day of the first of these.
+        /// The date through which the active version has data.
+        #[serde(rename = "known")]
+        current_through: Date,
+        /// The date of the first imported change.
         first: Date,
     },
-    /// More numbers go than the registry's guard lets pass.
+    /// The import removes more numbers than the registry's guard allows.
     Drops {
-        /// Where.
+        /// The affected area.
         area: Option<Area>,
-        /// Numbers now.
+        /// The count of numbers before the import.
         before: u64,
-        /// Numbers after the load.
+        /// The count of numbers after the import.
         after: u64,
-        /// Numbers that go.
+        /// The count of numbers removed.
         dropped: u64,
     },
-    /// It grows more than the registry's guard lets pass.
+    /// The list grows more than the registry's guard allows.
     Grows {
-        /// Where.
+        /// The affected area.
         area: Option<Area>,
-        /// Numbers now.
+        /// The count of numbers before the import.
         before: u64,
-        /// Numbers after the load.
+        /// The count of numbers after the import.
         after: u64,
     },
-    /// Without one number it would make every number there clear.
+    /// The list has no numbers in areas that it covers, so every number there would be CLEAR.
     Empty {
-        /// Where.
+        /// The affected areas.
         areas: Vec<Area>,
     },
-    /// It was loaded by a release that did not look at all of this.
-    Unjudged,
+    /// The version was imported by an older release that did not run all of these checks.
+    #[serde(rename = "Unjudged")]
+    Unchecked,
 }
 
 // === impl Objection ===
 
 impl Objection {
-    /// The word for it in answers.
+    /// Returns the name used in the API.
     pub fn as_str(&self) -> &'static str {
         match self {
             Objection::Older { .. } => "older",
@@ -71,20 +75,20 @@ impl Objection {
             Objection::Drops { .. } => "drops",
             Objection::Grows { .. } => "grows",
             Objection::Empty { .. } => "empty",
-            Objection::Unjudged => "unjudged",
+            Objection::Unchecked => "unjudged",
         }
     }
 
-    /// Where; nowhere if it is the whole registry.
+    /// Returns the affected areas. Empty means the whole registry.
     pub fn areas(&self) -> &[Area] {
         match self {
             Objection::Older { areas, .. } | Objection::Gap { areas, .. } | Objection::Empty { areas } => areas,
             Objection::Drops { area, .. } | Objection::Grows { area, .. } => area.as_slice(),
-            Objection::Unjudged => &[],
+            Objection::Unchecked => &[],
         }
     }
 
-    /// What to do, but to force it.
+    /// Suggests a fix other than forcing the import.
     pub fn remedy(&self) -> &'static str {
         match self {
             Objection::Older { .. } => "load the newest list",
@@ -95,47 +99,50 @@ impl Objection {
             }
             Objection::Grows { .. } => "confirm that the list is for this registry",
             Objection::Empty { .. } => "cover only the area codes that the list is for",
-            Objection::Unjudged => "load the list again",
+            Objection::Unchecked => "load the list again",
         }
     }
 }
 
 impl fmt::Display for Objection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let place = Named(self.areas());
+        let scope = DisplayAreas(self.areas());
         match self {
-            Objection::Older { list, known, .. } => {
-                write!(f, "{place}: the list is dated {list}, but the active version has data through {known}")
+            Objection::Older { list, current_through, .. } => {
+                write!(
+                    f,
+                    "{scope}: the list is dated {list}, but the active version has data through {current_through}"
+                )
             }
-            Objection::Gap { known, first, .. } => write!(
+            Objection::Gap { current_through, first, .. } => write!(
                 f,
-                "{place}: a change list may be missing, because the active version has data through {known} and \
+                "{scope}: a change list may be missing, because the active version has data through {current_through} and \
                  these changes start on {first}"
             ),
-            Objection::Drops { before, dropped, .. } => write!(f, "{place}: removes {dropped} of {before} numbers"),
-            Objection::Grows { before, after, .. } => write!(f, "{place}: grows from {before} to {after} numbers"),
+            Objection::Drops { before, dropped, .. } => write!(f, "{scope}: removes {dropped} of {before} numbers"),
+            Objection::Grows { before, after, .. } => write!(f, "{scope}: grows from {before} to {after} numbers"),
             Objection::Empty { .. } => {
-                write!(f, "{place}: the list has no numbers there, so every number would be CLEAR")
+                write!(f, "{scope}: the list has no numbers there, so every number would be CLEAR")
             }
-            Objection::Unjudged => {
+            Objection::Unchecked => {
                 f.write_str("the version was loaded by an older release without the current safety checks")
             }
         }
     }
 }
 
-/// Areas as part of a sentence.
-struct Named<'a>(&'a [Area]);
+/// Formats areas for use in a message.
+struct DisplayAreas<'a>(&'a [Area]);
 
-impl fmt::Display for Named<'_> {
+impl fmt::Display for DisplayAreas<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             [] => f.write_str("the whole registry"),
             [area] => write!(f, "area code {area}"),
             areas => {
-                let named: Vec<String> = areas.iter().take(NAMED).map(Area::to_string).collect();
-                write!(f, "area codes {}", named.join(", "))?;
-                match areas.len().saturating_sub(NAMED) {
+                let shown: Vec<String> = areas.iter().take(MAX_AREAS_SHOWN).map(Area::to_string).collect();
+                write!(f, "area codes {}", shown.join(", "))?;
+                match areas.len().saturating_sub(MAX_AREAS_SHOWN) {
                     0 => Ok(()),
                     more => write!(f, " and {more} more"),
                 }
@@ -151,10 +158,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_objection_says_where_and_why_in_one_line() {
+    fn message_names_areas_and_reason() {
         let areas: Vec<Area> = (201..213).map(|code| Area::nanp(code).expect("an area code")).collect();
-        let (list, known) = (date(2026, 11, 1), date(2026, 11, 9));
-        let older = |areas: &[Area]| Objection::Older { areas: areas.to_vec(), list, known }.to_string();
+        let (list, current_through) = (date(2026, 11, 1), date(2026, 11, 9));
+        let older = |areas: &[Area]| Objection::Older { areas: areas.to_vec(), list, current_through }.to_string();
         assert!(older(&areas[..1]).starts_with("area code 201: the list is dated 2026-11-01"));
         assert!(older(&areas).starts_with("area codes 201, 202") && older(&areas).contains("210 and 2 more"));
         assert!(older(&[]).starts_with("the whole registry"));

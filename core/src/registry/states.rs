@@ -1,39 +1,39 @@
-//! How states and countries keep their lists, where that is known: the defaults of their registries.
+//! Default registry settings for states and countries, based on their DNC rules.
 //!
-//! As of December 2026, from the pages and statutes that are named beside each row. Laws change: whoever relies on a row
-//! looks it up. A state that is not here has a list of at most 31 days, and no relationship lifts its listings.
+//! The data is as of December 2026, from the pages and statutes cited in each row. Laws change, so verify a row before
+//! relying on it. For any other state, a list expires after 31 days and an established business relationship (EBR) does
+//! not override its listings.
 
 use super::{MAX_LIST_AGE_DAYS, Registry, RegistryKind, Settings};
-use crate::exemption::Months;
-use crate::place::Place;
+use crate::exemption::RelationshipMonths;
+use crate::place::Jurisdiction;
 use crate::release::TENANT_ISOLATION;
 
-/// Days for which a list is the current one where the state publishes each quarter: from 1 July or 1 October to the next.
-const QUARTER: u16 = 92;
+/// The maximum age of a quarterly list: the length of the longest quarters, which start on July 1 and October 1.
+const QUARTER_DAYS: u16 = 92;
 
-/// What is known of a state's list.
+/// The known rules for a state's DNC list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StateList {
     state: &'static str,
-    /// Days for which a list is the current one.
+    /// The number of days for which a published list is current.
     pub max_age_days: u16,
-    /// Where that is written.
-    pub published: &'static str,
-    /// How long a business relationship lifts its listings, in whole months; none where it does not, or nobody knows.
-    pub months: Months,
-    /// Where that is written.
-    pub relationships: &'static str,
+    /// The publication schedule and its source.
+    pub schedule_citation: &'static str,
+    /// How many whole months an EBR overrides a listing. Zero if it does not, or if the rule is unknown.
+    pub months: RelationshipMonths,
+    /// The EBR rule and its source.
+    pub ebr_citation: &'static str,
 }
 
-/// What is said where nothing is known.
+/// The placeholder for a missing citation.
 const UNKNOWN: &str = "not known for this state";
 
-/// All that is known.
 const STATES: [StateList; 12] = [
-    row("CO", QUARTER, "each quarter: coloradonocall.com, Telemarketers", 0, 0, UNKNOWN),
+    row("CO", QUARTER_DAYS, "each quarter: coloradonocall.com, Telemarketers", 0, 0, UNKNOWN),
     row(
         "FL",
-        QUARTER,
+        QUARTER_DAYS,
         "each quarter: Florida Department of Agriculture and Consumer Services, Do Not Call",
         0,
         0,
@@ -41,28 +41,28 @@ const STATES: [StateList; 12] = [
     ),
     row(
         "IN",
-        QUARTER,
+        QUARTER_DAYS,
         "each quarter: Indiana Attorney General, Telephone Solicitors",
         0,
         0,
         "only unfinished debts and contracts count: Indiana Attorney General, Telephone Solicitors",
     ),
     row("LA", MAX_LIST_AGE_DAYS, "each month: La. R.S. 45:844.14(A)(2)(b)", 0, 0, UNKNOWN),
-    row("MA", QUARTER, "each quarter: 201 CMR 12.03(4)", 0, 0, UNKNOWN),
-    // 180 days are less than six months.
+    row("MA", QUARTER_DAYS, "each quarter: 201 CMR 12.03(4)", 0, 0, UNKNOWN),
+    // 180 days is less than 6 months, so round down to 5.
     row(
         "MO",
-        QUARTER,
+        QUARTER_DAYS,
         "each quarter: Missouri Attorney General, FAQs for telemarketers",
         5,
         0,
         "180 days: RSMo 407.1095(3)(b)",
     ),
     row("MS", MAX_LIST_AGE_DAYS, UNKNOWN, 0, 0, UNKNOWN),
-    row("OK", QUARTER, "each quarter: 15 O.S. 775B.4", 24, 24, "24 months, inquiries too: 15 O.S. 775B.2(3)"),
+    row("OK", QUARTER_DAYS, "each quarter: 15 O.S. 775B.4", 24, 24, "24 months, inquiries too: 15 O.S. 775B.2(3)"),
     row(
         "PA",
-        QUARTER,
+        QUARTER_DAYS,
         "each quarter: 73 P.S. 2245.2(a)",
         12,
         0,
@@ -71,7 +71,7 @@ const STATES: [StateList; 12] = [
     row("TN", MAX_LIST_AGE_DAYS, UNKNOWN, 12, 0, "12 months: Tennessee Public Utility Commission, Do Not Call Program"),
     row(
         "TX",
-        QUARTER,
+        QUARTER_DAYS,
         "each quarter: Tex. Bus. & Com. Code 304.051(d)",
         12,
         0,
@@ -83,20 +83,21 @@ const STATES: [StateList; 12] = [
 const fn row(
     state: &'static str,
     max_age_days: u16,
-    published: &'static str,
+    schedule_citation: &'static str,
     purchase: u8,
     inquiry: u8,
-    relationships: &'static str,
+    ebr_citation: &'static str,
 ) -> StateList {
-    StateList { state, max_age_days, published, months: Months { purchase, inquiry }, relationships }
+    StateList { state, max_age_days, schedule_citation, months: RelationshipMonths { purchase, inquiry }, ebr_citation }
 }
 
 /// The EBR periods and the list age of a country's registry. Only the US and Canada exempt a business relationship.
-fn country_defaults(settings: &Settings) -> (Months, u16) {
-    let none = Months { purchase: 0, inquiry: 0 };
-    let country = Place::of_registry(RegistryKind::Federal, settings).map(|place| place.to_string());
+fn country_defaults(settings: &Settings) -> (RelationshipMonths, u16) {
+    let none = RelationshipMonths { purchase: 0, inquiry: 0 };
+    let country =
+        Jurisdiction::for_registry(RegistryKind::Federal, settings).map(|jurisdiction| jurisdiction.to_string());
     match country.as_deref().unwrap_or_default() {
-        "US" | "CA" => (Months::default(), MAX_LIST_AGE_DAYS),
+        "US" | "CA" => (RelationshipMonths::default(), MAX_LIST_AGE_DAYS),
         // Telephone Preference Service.
         "GB" => (none, 28),
         // Do Not Call Register (ACMA).
@@ -117,25 +118,27 @@ impl StateList {
         STATES.iter().map(|row| row.state)
     }
 
-    /// What is known of the list of the state that a registry is for.
-    pub fn of(settings: &Settings) -> StateList {
-        let place = Place::of_registry(RegistryKind::State, settings).map(|place| place.to_string());
-        let code = place.as_deref().and_then(|place| place.strip_prefix("US-"));
-        let known = STATES.iter().find(|row| Some(row.state) == code).copied();
-        known.unwrap_or(row("", MAX_LIST_AGE_DAYS, UNKNOWN, 0, 0, UNKNOWN))
+    /// Returns the rules of the registry's state, or the fallback if the state is not in the table.
+    pub fn for_settings(settings: &Settings) -> StateList {
+        let jurisdiction =
+            Jurisdiction::for_registry(RegistryKind::State, settings).map(|jurisdiction| jurisdiction.to_string());
+        let code = jurisdiction.as_deref().and_then(|jurisdiction| jurisdiction.strip_prefix("US-"));
+        let matching = STATES.iter().find(|row| Some(row.state) == code).copied();
+        matching.unwrap_or(row("", MAX_LIST_AGE_DAYS, UNKNOWN, 0, 0, UNKNOWN))
     }
 }
 
 // === impl Registry ===
 
 impl Registry {
-    /// Replaces the US federal defaults that a registry got before this feature level, unless they were changed. Level 1 brought the
-    /// rules of states, and level 5 those of other countries. Returns whether that changed anything.
+    /// Migrates a registry when the cluster reaches feature level `level`: replaces the US federal defaults that it was
+    /// created with, unless an operator changed them. Level 1 added the rules of states, and level 5 those of other
+    /// countries. Returns whether anything changed.
     pub fn correct_defaults(&mut self, level: u32) -> bool {
         let (old, settings) = (Settings::default(), &mut self.settings);
         let before = (settings.exemption_months, settings.max_age_days);
         let (months, max_age_days) = match (level, self.kind) {
-            (1, RegistryKind::State) => (StateList::of(settings).months, old.max_age_days),
+            (1, RegistryKind::State) => (StateList::for_settings(settings).months, old.max_age_days),
             (TENANT_ISOLATION, RegistryKind::Federal) => country_defaults(settings),
             _ => return false,
         };
@@ -154,15 +157,15 @@ impl Registry {
 // === impl Settings ===
 
 impl Settings {
-    /// What a registry has of which nobody said more than its kind and its jurisdiction.
-    pub fn usual(kind: RegistryKind, jurisdiction: &str) -> Settings {
-        Settings { jurisdiction: jurisdiction.into(), ..Settings::default() }.with_defaults_of_place(kind)
+    /// Returns the default settings for a registry kind and jurisdiction.
+    pub fn defaults_for(kind: RegistryKind, jurisdiction: &str) -> Settings {
+        Settings { jurisdiction: jurisdiction.into(), ..Settings::default() }.with_jurisdiction_defaults(kind)
     }
 
     /// These settings with the list age and the EBR periods of their state or country.
-    pub fn with_defaults_of_place(self, kind: RegistryKind) -> Settings {
+    pub fn with_jurisdiction_defaults(self, kind: RegistryKind) -> Settings {
         let (exemption_months, max_age_days) = match kind {
-            RegistryKind::State => (StateList::of(&self).months, StateList::of(&self).max_age_days),
+            RegistryKind::State => (StateList::for_settings(&self).months, StateList::for_settings(&self).max_age_days),
             RegistryKind::Federal => country_defaults(&self),
             RegistryKind::LineType(file) => (self.exemption_months, file.max_age_days(self.max_age_days)),
             _ => return self,
@@ -170,15 +173,17 @@ impl Settings {
         Settings { max_age_days, exemption_months, ..self }
     }
 
-    /// The same for another jurisdiction: what was usual for the one before becomes what is usual for this one.
-    pub fn moved_to(&self, kind: RegistryKind, jurisdiction: &str) -> Settings {
-        let (before, now) = (Settings::usual(kind, &self.jurisdiction), Settings::usual(kind, jurisdiction));
+    /// Returns a copy for another jurisdiction. Values still at the old jurisdiction's defaults change to the new
+    /// one's.
+    pub fn with_jurisdiction(&self, kind: RegistryKind, jurisdiction: &str) -> Settings {
+        let (old_defaults, new_defaults) =
+            (Settings::defaults_for(kind, &self.jurisdiction), Settings::defaults_for(kind, jurisdiction));
         let mut moved = Settings { jurisdiction: jurisdiction.into(), ..self.clone() };
-        if self.max_age_days == before.max_age_days {
-            moved.max_age_days = now.max_age_days;
+        if self.max_age_days == old_defaults.max_age_days {
+            moved.max_age_days = new_defaults.max_age_days;
         }
-        if self.exemption_months == before.exemption_months {
-            moved.exemption_months = now.exemption_months;
+        if self.exemption_months == old_defaults.exemption_months {
+            moved.exemption_months = new_defaults.exemption_months;
         }
         moved
     }
@@ -189,36 +194,44 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_states_registry_begins_with_what_is_known_of_its_list() {
-        let usual = |kind, jurisdiction| {
-            let settings = Settings::usual(kind, jurisdiction);
+    fn defaults_follow_the_jurisdiction() {
+        let defaults = |kind, jurisdiction| {
+            let settings = Settings::defaults_for(kind, jurisdiction);
             (settings.max_age_days, settings.exemption_months.purchase, settings.exemption_months.inquiry)
         };
-        let moved = Settings::usual(RegistryKind::State, "TX").moved_to(RegistryKind::State, "LA");
-        assert_eq!(moved, Settings::usual(RegistryKind::State, "LA"));
-        let own = Settings { max_age_days: 7, ..Settings::usual(RegistryKind::State, "TX") };
-        assert_eq!(own.moved_to(RegistryKind::State, "LA").max_age_days, 7, "somebody chose it");
+        let moved = Settings::defaults_for(RegistryKind::State, "TX").with_jurisdiction(RegistryKind::State, "LA");
+        assert_eq!(moved, Settings::defaults_for(RegistryKind::State, "LA"));
+        let customized = Settings { max_age_days: 7, ..Settings::defaults_for(RegistryKind::State, "TX") };
+        assert_eq!(
+            customized.with_jurisdiction(RegistryKind::State, "LA").max_age_days,
+            7,
+            "a customized value is kept"
+        );
         for jurisdiction in ["TX", "tx", "US-TX"] {
-            assert_eq!(usual(RegistryKind::State, jurisdiction), (92, 12, 0));
+            assert_eq!(defaults(RegistryKind::State, jurisdiction), (92, 12, 0));
         }
-        assert_eq!(usual(RegistryKind::State, "IN"), (92, 0, 0));
-        assert_eq!(usual(RegistryKind::State, "TN"), (31, 12, 0));
-        for nobody_knows in ["NV", "", "somewhere", "CA-ON"] {
-            assert_eq!(usual(RegistryKind::State, nobody_knows), (31, 0, 0), "{nobody_knows}");
+        assert_eq!(defaults(RegistryKind::State, "IN"), (92, 0, 0));
+        assert_eq!(defaults(RegistryKind::State, "TN"), (31, 12, 0));
+        for unknown in ["NV", "", "somewhere", "CA-ON"] {
+            assert_eq!(defaults(RegistryKind::State, unknown), (31, 0, 0), "{unknown}");
         }
-        // India, and no state.
-        assert_eq!(usual(RegistryKind::Federal, "IN"), (31, 0, 0));
+        // Here `IN` is India, not Indiana.
+        assert_eq!(defaults(RegistryKind::Federal, "IN"), (31, 0, 0));
         for (country, expected) in [("", (31, 18, 3)), ("CA", (31, 18, 3)), ("UK", (28, 0, 0)), ("SG", (21, 0, 0))] {
-            assert_eq!(usual(RegistryKind::Federal, country), expected, "{country}");
+            assert_eq!(defaults(RegistryKind::Federal, country), expected, "{country}");
         }
     }
 
     #[test]
-    fn every_row_is_of_a_state_and_names_its_source() {
+    fn every_row_is_a_us_state_with_citations() {
         for row in STATES {
-            assert!(Place::state(row.state).is_some_and(|place| place.to_string().starts_with("US-")), "{}", row.state);
-            assert!(row.max_age_days == MAX_LIST_AGE_DAYS || row.published != UNKNOWN);
-            assert!(row.months == Months { purchase: 0, inquiry: 0 } || row.relationships != UNKNOWN);
+            assert!(
+                Jurisdiction::state(row.state).is_some_and(|jurisdiction| jurisdiction.to_string().starts_with("US-")),
+                "{}",
+                row.state
+            );
+            assert!(row.max_age_days == MAX_LIST_AGE_DAYS || row.schedule_citation != UNKNOWN);
+            assert!(row.months == RelationshipMonths { purchase: 0, inquiry: 0 } || row.ebr_citation != UNKNOWN);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Syncs: lists fetched from where they come from, by one router at a time.
+//! The catalog state of syncs. A sync fetches a registry's list from its source, on one router at a time.
 
 use std::collections::VecDeque;
 
@@ -7,22 +7,22 @@ use serde::{Deserialize, Serialize};
 
 use crate::ids::VersionId;
 
-/// Syncs and loads that are remembered of a registry.
+/// The number of syncs and imports kept in a registry's history.
 pub const MAX_HISTORY: usize = 60;
 
-/// Where a registry stands with its syncs.
+/// A registry's sync status and history.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SyncState {
-    /// Who syncs it now.
+    /// The lease of the router that is running a sync. It may have expired.
     pub claim: Option<Claim>,
-    /// When it is due next, milliseconds since 1970.
+    /// When the next sync is due, in Unix milliseconds.
     pub next_ms: Option<u64>,
-    /// What came of the last ones, oldest first.
+    /// The results of recent syncs and imports, oldest first.
     pub history: VecDeque<SyncRecord>,
-    /// The revisions that the newest of these have made: their places among the events of the catalog.
+    /// The catalog revisions of the newest `history` records, which are their positions among the catalog's events.
     #[serde(default, skip_serializing_if = "VecDeque::is_empty")]
     pub revisions: VecDeque<u64>,
-    /// The last notice that its list expires. Kept from feature level 5.
+    /// The last expiry notice for the registry's list. Stored from feature level 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expiry: Option<ExpiryNotice>,
 }
@@ -32,91 +32,91 @@ pub struct SyncState {
 pub struct ExpiryNotice {
     /// The active version.
     pub version: VersionId,
-    /// The days after `today` on which the list still answers checks; negative if it has expired.
+    /// The number of days after `today` for which the list is still current. Negative if it has expired.
     pub days_left: i64,
     /// The day of the notice.
     pub today: Date,
-    /// Its time, in milliseconds since 1970.
+    /// The time of the notice, in Unix milliseconds.
     pub at_ms: u64,
-    /// The catalog revision that it made: its position among the catalog's events.
+    /// The catalog revision that recorded the notice, which is its position among the catalog's events.
     pub revision: u64,
 }
 
 impl ExpiryNotice {
-    /// Whether this adds nothing to an earlier notice.
-    pub fn repeats(&self, earlier: Option<&ExpiryNotice>) -> bool {
+    /// Returns whether `earlier` was for the same version on the same day.
+    pub fn is_duplicate_of(&self, earlier: Option<&ExpiryNotice>) -> bool {
         earlier.is_some_and(|earlier| (earlier.version, earlier.today) == (self.version, self.today))
     }
 }
 
-/// The right of one router to sync a registry, until it ends or is renewed.
+/// A router's exclusive lease to sync a registry. It expires unless it is renewed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claim {
-    /// Names this sync.
+    /// The ID of the sync.
     pub sync: u128,
-    /// Where the router listens, for people.
+    /// The router's address, for display.
     pub router: String,
-    /// When it began, milliseconds since 1970.
+    /// When the sync started, in Unix milliseconds.
     pub since_ms: u64,
-    /// When another router may take over, milliseconds since 1970.
+    /// When another router may take over, in Unix milliseconds.
     pub until_ms: u64,
 }
 
-/// What came of one sync or load.
+/// The result of one sync or import.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SyncRecord {
-    /// Names the sync, or the load.
+    /// The ID of the sync or import.
     pub sync: u128,
-    /// How it was started.
+    /// How the run was started.
     pub trigger: Trigger,
-    /// When, milliseconds since 1970.
+    /// The start time, in Unix milliseconds.
     pub started_ms: u64,
-    /// When it ended, milliseconds since 1970.
+    /// The completion time, in Unix milliseconds.
     pub completed_ms: u64,
-    /// How it ended.
+    /// How the run finished.
     pub outcome: Outcome,
-    /// The version that it made active, if it did.
+    /// The version that was activated, if any.
     pub version: Option<VersionId>,
-    /// Numbers that came in.
+    /// The count of numbers added.
     pub added: u64,
-    /// Numbers that went.
+    /// The count of numbers removed.
     pub removed: u64,
-    /// Numbers that were in both.
+    /// The count of numbers in both the old and the new version.
     pub unchanged: u64,
-    /// What went wrong, or why there was nothing to do.
+    /// The error message, or the reason why the sync was skipped.
     pub message: String,
 }
 
 /// How a sync was started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Trigger {
-    /// By its schedule.
+    /// By the registry's schedule.
     Schedule,
-    /// By somebody's request.
+    /// By a client's request.
     Request,
-    /// Somebody loaded files.
+    /// By a client importing files.
     Import,
 }
 
-/// How a sync ended.
+/// How a sync finished.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
-    /// What was fetched is active.
+    /// The fetched list is active.
     Done,
     /// There was nothing new.
     Skipped,
-    /// It failed; the version before stays.
+    /// The sync failed, and the previous version stays active.
     Failed,
-    /// What was fetched is complete, and waits for somebody to force it past the guard.
+    /// The list was imported but failed a safety check, so it is inactive until an operator forces it.
     Held,
 }
 
 // === impl SyncState ===
 
 impl SyncState {
-    /// Remembers what came of a sync; one that is known stays as it is.
-    pub fn remember(&mut self, record: SyncRecord) {
-        if self.history.iter().any(|known| known.sync == record.sync) {
+    /// Appends a result to the history, unless that sync is already recorded.
+    pub fn record(&mut self, record: SyncRecord) {
+        if self.history.iter().any(|existing| existing.sync == record.sync) {
             return;
         }
         if self.history.len() >= MAX_HISTORY {
@@ -125,27 +125,28 @@ impl SyncState {
         self.history.push_back(record);
     }
 
-    /// Who syncs it at this time.
+    /// Returns the claim, if it has not expired at `now_ms`.
     pub fn claim_at(&self, now_ms: u64) -> Option<&Claim> {
         self.claim.as_ref().filter(|claim| now_ms < claim.until_ms)
     }
 
-    /// What came of the last one.
+    /// Returns the most recent result.
     pub fn last(&self) -> Option<&SyncRecord> {
         self.history.back()
     }
 
-    /// Whether the last word is a sync that failed. An import that failed has none: whoever began it was told, and it changed nothing.
+    /// Returns whether the latest result is a failed sync. Failed imports are ignored, because their client received
+    /// the error and they changed nothing.
     pub fn is_failing(&self) -> bool {
-        let counts = |record: &&SyncRecord| record.trigger != Trigger::Import || record.outcome != Outcome::Failed;
-        self.history.iter().rfind(counts).is_some_and(|last| last.outcome == Outcome::Failed)
+        let is_relevant = |record: &&SyncRecord| record.trigger != Trigger::Import || record.outcome != Outcome::Failed;
+        self.history.iter().rfind(is_relevant).is_some_and(|last| last.outcome == Outcome::Failed)
     }
 }
 
 // === impl Trigger, Outcome ===
 
 impl Trigger {
-    /// The word for it in answers.
+    /// Returns the name used in the API.
     pub fn as_str(self) -> &'static str {
         match self {
             Trigger::Schedule => "schedule",
@@ -156,7 +157,7 @@ impl Trigger {
 }
 
 impl Outcome {
-    /// The word for it in answers.
+    /// Returns the name used in the API.
     pub fn as_str(self) -> &'static str {
         match self {
             Outcome::Done => "done",
@@ -188,11 +189,11 @@ mod tests {
     }
 
     #[test]
-    fn a_broken_off_import_neither_makes_a_registry_fail_nor_hides_that_its_syncs_do() {
-        let (loaded, broken_off) = ((Trigger::Import, Outcome::Done), (Trigger::Import, Outcome::Failed));
-        let failed = (Trigger::Schedule, Outcome::Failed);
-        assert!(!is_failing(&[loaded, broken_off]) && !is_failing(&[broken_off]));
-        assert!(is_failing(&[failed, broken_off]));
-        assert!(!is_failing(&[failed, loaded]));
+    fn failed_import_neither_causes_nor_hides_failing_state() {
+        let (imported, failed_import) = ((Trigger::Import, Outcome::Done), (Trigger::Import, Outcome::Failed));
+        let failed_sync = (Trigger::Schedule, Outcome::Failed);
+        assert!(!is_failing(&[imported, failed_import]) && !is_failing(&[failed_import]));
+        assert!(is_failing(&[failed_sync, failed_import]));
+        assert!(!is_failing(&[failed_sync, imported]));
     }
 }

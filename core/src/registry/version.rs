@@ -1,4 +1,5 @@
-//! Versions of bulk registries: what each covers, what it was made from, and how far it has come.
+//! Metadata of imported list versions: their coverage, ancestry and lifecycle state. A version is the immutable content
+//! of a registry after one import.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -6,93 +7,95 @@ use std::sync::Arc;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
-use super::{Moment, Objection};
+use super::{ListTime, Objection};
 use crate::area::Area;
 use crate::ids::VersionId;
 use crate::number::PhoneNumber;
 
-/// Where one area's part of a version comes from. This is evidence: it is kept as long as the version is.
+/// The file that a version's data for an area came from. This is legal evidence, and is kept as long as the version.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Source {
-    /// The list's own date: the clock of the safe harbour, neither the import's nor the check's.
+    /// The publisher's date for the list. The safe harbor period runs from this date, not from the import or the check.
     pub list_date: Date,
     /// File name, as the operator gave it.
     pub file: String,
     /// SHA-256 of the file as it arrived.
     #[serde(with = "serde_bytes")]
     pub sha256: [u8; 32],
-    /// Numbers that the version holds from this file.
+    /// The count of numbers in the version that came from this file.
     pub numbers: u64,
-    /// The last change that was applied since the full list; none if there was none.
+    /// The time of the last change applied on top of the full list, if any.
     #[serde(default)]
-    pub changed: Option<Moment>,
+    pub changed: Option<ListTime>,
 }
 
-/// Which area codes a version speaks for. Declared by file names, tags or the operator; never inferred from the numbers.
+/// The area codes that a version covers. They are declared by file names, XML tags or the operator, and never inferred
+/// from the numbers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Coverage {
-    /// All numbers there are.
+    /// All phone numbers.
     Everywhere(Source),
     /// These area codes (or, outside +1, countries).
     Areas(BTreeMap<Area, Source>),
 }
 
-/// Areas that versions have spoken for, without saying where each part came from.
+/// The combined coverage of several versions, without the source files.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Extent {
-    /// One of them spoke for all numbers there are.
+pub struct CoverageUnion {
+    /// Whether any of the versions covered all phone numbers.
     pub everywhere: bool,
-    /// The areas that the others named.
+    /// The areas that the other versions covered.
     pub areas: BTreeSet<Area>,
 }
 
-/// What is known of one version of a bulk registry.
+/// The catalog's record of one list version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Version {
-    /// Which version.
+    /// The version's ID.
     pub id: VersionId,
-    /// The versions that it was made from, newest first: a block that it does not hold is found in the first of these that does.
+    /// The versions that this one is derived from, newest first. A block that this version does not store is read from
+    /// the first ancestor that does.
     pub ancestry: Vec<VersionId>,
-    /// How far it has come.
+    /// The lifecycle state.
     pub state: VersionState,
-    /// Whoever loads it; a repeated request to begin finds the same version by it.
+    /// The ID of the import. It makes the request that starts the version idempotent.
     pub load: u128,
-    /// When loading began, milliseconds since 1970.
+    /// When the import started, in Unix milliseconds.
     pub begun_ms: u64,
-    /// When it last became active, milliseconds since 1970; 0 if it never was.
+    /// When the version was last activated, in Unix milliseconds, or 0 if it never was.
     pub activated_ms: u64,
 }
 
-/// How far a version has come.
+/// The lifecycle state of a version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(clippy::large_enum_variant, reason = "nearly all versions are complete")]
 pub enum VersionState {
-    /// Being loaded. No check is answered from it.
+    /// Being imported. Checks do not use it.
     Staging,
-    /// Complete on all shards. Checks are answered from it while it is its registry's active version, and it can be made active again.
+    /// Complete on all shards. It serves checks while it is the registry's active version, and can be reactivated.
     Sealed(Content),
-    /// Given up, or older than the versions that are kept. Its blocks may be deleted.
+    /// Aborted, or older than the retained versions. Its blocks may be deleted.
     Discarded,
 }
 
-/// What a complete version holds.
+/// A summary of a sealed version's content.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Content {
-    /// What it speaks for.
+    /// The areas that the version covers.
     pub coverage: Coverage,
-    /// Numbers in it.
+    /// The total count of numbers.
     pub numbers: u64,
-    /// Numbers in it by area, those that its coverage does not name apart included.
+    /// The count of numbers per area, including areas that `coverage` does not list individually.
     pub by_area: BTreeMap<Area, u64>,
     /// Wrapping sum of the shards' checksums.
     pub checksum: u64,
-    /// Areas without one number, for which a list of everything does not speak: nobody said that this is right. Empty in versions
-    /// that were loaded by release 0.1.
+    /// Areas excluded from [`Coverage::Everywhere`] because they have no numbers and no operator has confirmed that.
+    /// Empty in versions imported by release 0.1.
     #[serde(default)]
     pub unconfirmed: BTreeSet<Area>,
-    /// What loading it changed.
+    /// The changes that the import made.
     pub report: LoadReport,
-    /// In a litigation registry, the numbers that later loads keep.
+    /// In a litigation registry, the manually added numbers, which later imports preserve.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub additions: Arc<Additions>,
 }
@@ -100,24 +103,24 @@ pub struct Content {
 /// Numbers that were added to a list by hand, each with whether the vendor's list has it too.
 pub type Additions = BTreeMap<PhoneNumber, bool>;
 
-/// What a load changed against the version that it was made from.
+/// The changes that an import made relative to the parent version.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoadReport {
-    /// Lines (or tags) that held a number, duplicates included.
+    /// The count of lines or XML tags with a number, including duplicates.
     pub processed: u64,
-    /// Numbers that came in.
+    /// The count of numbers added.
     pub added: u64,
-    /// Numbers that went.
+    /// The count of numbers removed.
     pub dropped: u64,
-    /// Numbers that were there before and still are, of what the load spoke for.
+    /// The count of numbers retained, within the areas that the import covered.
     pub unchanged: u64,
-    /// Bad lines that were put up with.
+    /// The count of invalid lines that were skipped.
     pub failed: u64,
-    /// How long it took, milliseconds.
+    /// The duration of the import.
     pub duration_ms: u64,
-    /// What would have stopped it, if somebody said that it is all right.
+    /// Whether an operator overrode the safety checks.
     pub forced: bool,
-    /// What speaks against it. Unknown of versions that were loaded by release 0.1.
+    /// The failed safety checks. `None` for versions imported by release 0.1.
     #[serde(default)]
     pub objections: Option<Vec<Objection>>,
 }
@@ -125,7 +128,7 @@ pub struct LoadReport {
 // === impl Content ===
 
 impl Content {
-    /// Where this area's part comes from; `None` if this version does not speak for the area.
+    /// Returns the source file for `area`, or `None` if the area is not covered or is unconfirmed.
     pub fn source(&self, area: Area) -> Option<&Source> {
         self.coverage.source(area).filter(|_| !self.unconfirmed.contains(&area))
     }
@@ -134,21 +137,22 @@ impl Content {
 // === impl Source ===
 
 impl Source {
-    /// Days between the list's own date and a day; a list dated later is as fresh as can be.
+    /// Returns the days from the list date to `today`. A list dated in the future has age 0.
     pub fn age_days(&self, today: Date) -> i64 {
         today.since(self.list_date).map_or(i64::MAX, |span| i64::from(span.get_days()).max(0))
     }
 
-    /// Up to when it speaks. What changed on the day of a full list may be in it or not.
-    pub fn upto(&self) -> Moment {
-        self.changed.unwrap_or(Moment::end_of(self.list_date))
+    /// Returns the time through which the data is current. A full list may or may not include changes made on its own
+    /// date.
+    pub fn current_through(&self) -> ListTime {
+        self.changed.unwrap_or(ListTime::end_of(self.list_date))
     }
 }
 
 // === impl Coverage ===
 
 impl Coverage {
-    /// Where this area's part comes from; `None` if the version does not speak for the area.
+    /// Returns the source file for `area`, or `None` if the area is not covered.
     pub fn source(&self, area: Area) -> Option<&Source> {
         match self {
             Coverage::Everywhere(source) => Some(source),
@@ -156,8 +160,9 @@ impl Coverage {
         }
     }
 
-    /// The coverage of a version that was made from `parent` by loading `loaded`: what was loaded replaces, the rest stays.
-    pub fn over(parent: Option<&Coverage>, loaded: Coverage) -> Coverage {
+    /// Returns the coverage after importing `loaded` on top of `parent`. Imported areas are replaced, and the others
+    /// are kept.
+    pub fn merge(parent: Option<&Coverage>, loaded: Coverage) -> Coverage {
         match (parent, loaded) {
             (Some(Coverage::Areas(before)), Coverage::Areas(loaded)) => {
                 let mut areas = before.clone();
@@ -168,16 +173,16 @@ impl Coverage {
         }
     }
 
-    /// How many areas are covered; `None` means all there are.
-    pub fn areas(&self) -> Option<usize> {
+    /// Returns the number of covered areas, or `None` for [`Coverage::Everywhere`].
+    pub fn area_count(&self) -> Option<usize> {
         match self {
             Coverage::Everywhere(_) => None,
             Coverage::Areas(areas) => Some(areas.len()),
         }
     }
 
-    /// The oldest of its lists' dates; `None` if it covers nothing.
-    pub fn oldest(&self) -> Option<Date> {
+    /// Returns the oldest list date, or `None` if nothing is covered.
+    pub fn oldest_list_date(&self) -> Option<Date> {
         match self {
             Coverage::Everywhere(source) => Some(source.list_date),
             Coverage::Areas(areas) => areas.values().map(|source| source.list_date).min(),
@@ -185,10 +190,10 @@ impl Coverage {
     }
 }
 
-// === impl Extent ===
+// === impl CoverageUnion ===
 
-impl Extent {
-    /// With what a version speaks for.
+impl CoverageUnion {
+    /// Adds a version's coverage to the union.
     pub fn add(&mut self, coverage: &Coverage) {
         match coverage {
             Coverage::Everywhere(_) => self.everywhere = true,
@@ -200,12 +205,12 @@ impl Extent {
 // === impl Version ===
 
 impl Version {
-    /// The version that it was made from.
+    /// Returns the version that this one is directly derived from.
     pub fn parent(&self) -> Option<VersionId> {
         self.ancestry.first().copied()
     }
 
-    /// What it holds, if it is complete.
+    /// Returns the content summary, if the version is sealed.
     pub fn content(&self) -> Option<&Content> {
         match &self.state {
             VersionState::Sealed(content) => Some(content),
@@ -213,11 +218,11 @@ impl Version {
         }
     }
 
-    /// This version and those that it was made from, newest first: the ancestry of one made from it.
-    pub fn line(&self) -> Vec<VersionId> {
-        let mut line = Vec::with_capacity(self.ancestry.len() + 1);
-        line.push(self.id);
-        line.extend(&self.ancestry);
-        line
+    /// Returns this version and its ancestors, newest first. This is the `ancestry` of a child version.
+    pub fn lineage(&self) -> Vec<VersionId> {
+        let mut lineage = Vec::with_capacity(self.ancestry.len() + 1);
+        lineage.push(self.id);
+        lineage.extend(&self.ancestry);
+        lineage
     }
 }

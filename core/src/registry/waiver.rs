@@ -1,4 +1,5 @@
-//! Waivers: somebody says that numbers in some areas may be CLEAR although the registry does not cover them (any more).
+//! Waivers: an operator's decision that numbers in some areas may be CLEAR even though the registry has no current list
+//! for them.
 
 use std::collections::BTreeSet;
 
@@ -8,55 +9,56 @@ use super::Coverage;
 use crate::area::Area;
 use crate::tenant::AreaSet;
 
-/// Most waivers that a registry has.
+/// The maximum number of waivers per registry.
 pub const MAX_WAIVERS: usize = 32;
 
-/// Areas that a registry need not cover, and why. It ends by itself where a list covers them again.
+/// Areas that a registry does not have to cover. An area is removed from the waiver automatically once a new list
+/// covers it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Waiver {
-    /// Which areas.
+    /// The waived areas.
     pub areas: AreaSet,
-    /// All but these.
+    /// Areas excluded from `areas`.
     pub except: BTreeSet<Area>,
-    /// Why, in words for people. Never empty.
+    /// The operator's justification. Never empty.
     pub because: String,
 }
 
 // === impl Waiver ===
 
 impl Waiver {
-    /// Whether the registry need not cover this area.
+    /// Returns whether `area` is waived.
     pub fn contains(&self, area: Area) -> bool {
         self.areas.contains(area) && !self.except.contains(&area)
     }
 
-    /// Ends it in one area.
-    fn end_in(&mut self, area: Area) {
+    fn remove_area(&mut self, area: Area) {
         match &mut self.areas {
             AreaSet::All => _ = self.except.insert(area),
             AreaSet::These(areas) => _ = areas.remove(&area),
         }
     }
 
-    /// Whether no area is left in which it holds.
-    pub fn is_over(&self) -> bool {
+    /// Returns whether no waived areas remain.
+    pub fn is_empty(&self) -> bool {
         matches!(&self.areas, AreaSet::These(areas) if areas.is_subset(&self.except))
     }
 }
 
-/// Ends waivers where another list covers an area than before; whether that was anywhere.
-pub fn end_where_covered(waivers: &mut Vec<Waiver>, before: Option<&Coverage>, now: &Coverage) -> bool {
-    let was = waivers.clone();
-    match now {
-        _ if before == Some(now) => {}
+/// Removes from `waivers` the areas for which `after` has a different list than `before`. Returns whether any waiver
+/// changed.
+pub fn prune_waivers(waivers: &mut Vec<Waiver>, before: Option<&Coverage>, after: &Coverage) -> bool {
+    let original = waivers.clone();
+    match after {
+        _ if before == Some(after) => {}
         Coverage::Everywhere(_) => waivers.clear(),
         Coverage::Areas(areas) => {
             let is_new = |area: Area| before.and_then(|before| before.source(area)) != areas.get(&area);
             for area in areas.keys().copied().filter(|area| is_new(*area)) {
-                waivers.iter_mut().filter(|waiver| waiver.contains(area)).for_each(|waiver| waiver.end_in(area));
+                waivers.iter_mut().filter(|waiver| waiver.contains(area)).for_each(|waiver| waiver.remove_area(area));
             }
-            waivers.retain(|waiver| !waiver.is_over());
+            waivers.retain(|waiver| !waiver.is_empty());
         }
     }
-    *waivers != was
+    *waivers != original
 }

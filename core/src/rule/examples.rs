@@ -1,7 +1,7 @@
-//! Which numbers a regular expression lists, found by walking its automaton along the digits that a number can have.
+//! Finds example phone numbers that match a regular expression, by walking its DFA over valid digit sequences.
 //!
-//! Nothing is left out: what a number can still become depends only on where the automaton stands, how long the number
-//! is, and its last digits while they are part of a code. So millions of numbers are looked at as one.
+//! The search is exhaustive. A prefix's matching completions depend only on the DFA state, the prefix length, and the
+//! digits of an incomplete country code, area code or exchange, so millions of prefixes collapse into one search state.
 
 use std::collections::HashSet;
 
@@ -13,42 +13,43 @@ use regex_automata::{Input, MatchKind};
 
 use crate::number::{MAX_DIGITS, PhoneNumber};
 
-/// Digits that are tried first: 555-0100 and those behind it are kept free for numbers that are made up.
-const MADE_UP: [u64; 11] = [1, 2, 0, 1, 5, 5, 5, 0, 1, 0, 0];
+/// The digit to try first at each position. Numbers from 555-0100 up are reserved for fictitious use.
+const PREFERRED_DIGITS: [u64; 11] = [1, 2, 0, 1, 5, 5, 5, 0, 1, 0, 0];
 
-/// Digits that are tried before the walk gives up, and what the automaton may take meanwhile, bytes.
+/// The search budget: DFA transitions, and the size of the DFA cache.
 const MAX_STEPS: u32 = 200_000;
-const MAX_BYTES: usize = 4 << 20;
+const MAX_CACHE_BYTES: usize = 4 << 20;
 
-/// Where the automaton stands behind some digits.
+/// The state of the DFA after a prefix.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-enum Stand {
-    /// It has seen a match, whatever follows.
+enum MatchState {
+    /// The prefix matches, regardless of what follows.
     Matched,
-    /// There may be a match.
-    At(LazyStateID),
-    /// There can be none any more.
-    Lost,
+    /// A match is still possible.
+    Pending(LazyStateID),
+    /// No match is possible.
+    Dead,
 }
 
-struct Walk<'a> {
+struct ExampleSearch<'a> {
     automaton: &'a DFA,
     cache: Cache,
     steps: u32,
-    /// Where nothing was found: with the length, and the digits that matter for what can follow.
-    barren: HashSet<(Stand, u32, u64)>,
-    wanted: usize,
-    found: Vec<PhoneNumber>,
+    /// Search states known to yield no number: the DFA state, the prefix length and its `partial_code`.
+    dead_ends: HashSet<(MatchState, u32, u64)>,
+    limit: usize,
+    examples: Vec<PhoneNumber>,
 }
 
-/// It takes too long.
-struct TooLong;
+struct BudgetExceeded;
 
-/// The first numbers that an expression matches, at most so many, and fewer only if there are no more. None if it takes
-/// too long to find out.
-pub fn of(expression: &str, wanted: usize) -> Option<Vec<PhoneNumber>> {
-    // That there is a match counts, not which one; and a state that was seen must stay what it was.
-    let config = DFA::config().match_kind(MatchKind::All).cache_capacity(MAX_BYTES).minimum_cache_clear_count(Some(0));
+/// Returns the first `limit` numbers that match, or fewer only if there are no more. Returns `None` if the search
+/// exceeds its budget.
+pub fn find(expression: &str, limit: usize) -> Option<Vec<PhoneNumber>> {
+    // Only the existence of a match matters. The cache must never be cleared, because that would invalidate the stored
+    // state IDs.
+    let config =
+        DFA::config().match_kind(MatchKind::All).cache_capacity(MAX_CACHE_BYTES).minimum_cache_clear_count(Some(0));
     let automaton = DFA::builder()
         .configure(config)
         .syntax(syntax::Config::new().unicode(false).utf8(false))
@@ -57,81 +58,89 @@ pub fn of(expression: &str, wanted: usize) -> Option<Vec<PhoneNumber>> {
         .ok()?;
     let mut cache = automaton.create_cache();
     let start = automaton.start_state_forward(&mut cache, &Input::new("")).ok()?;
-    let mut walk = Walk { automaton: &automaton, cache, steps: 0, barren: HashSet::new(), wanted, found: Vec::new() };
-    let start = walk.step(Stand::At(start), b'+').ok()?;
-    walk.go_on(start, 0, 0).ok()?;
-    Some(walk.found)
+    let mut search = ExampleSearch {
+        automaton: &automaton,
+        cache,
+        steps: 0,
+        dead_ends: HashSet::new(),
+        limit,
+        examples: Vec::new(),
+    };
+    let start = search.step(MatchState::Pending(start), b'+').ok()?;
+    search.visit(start, 0, 0).ok()?;
+    Some(search.examples)
 }
 
-// === impl Walk ===
+// === impl ExampleSearch ===
 
-impl Walk<'_> {
-    /// Finds numbers that begin with these digits.
-    fn go_on(&mut self, stand: Stand, digits: u64, length: u32) -> Result<(), TooLong> {
-        let here = (stand, length, part_of_code(digits, length));
-        if stand == Stand::Lost || self.barren.contains(&here) {
+impl ExampleSearch<'_> {
+    /// Collects matching numbers that start with `digits`.
+    fn visit(&mut self, match_state: MatchState, digits: u64, length: u32) -> Result<(), BudgetExceeded> {
+        let key = (match_state, length, partial_code(digits, length));
+        if match_state == MatchState::Dead || self.dead_ends.contains(&key) {
             return Ok(());
         }
-        let before = self.found.len();
-        if let Ok(number) = PhoneNumber::asked(digits)
-            && self.matches(stand)?
+        let before = self.examples.len();
+        if let Ok(number) = PhoneNumber::from_u64_strict(digits)
+            && self.matches(match_state)?
         {
-            self.found.push(number);
+            self.examples.push(number);
         }
-        let first = MADE_UP.get(length as usize).copied().unwrap_or(0);
+        let first = PREFERRED_DIGITS.get(length as usize).copied().unwrap_or(0);
         for digit in std::iter::once(first).chain((0..10).filter(|digit| *digit != first)) {
-            if self.found.len() >= self.wanted {
+            if self.examples.len() >= self.limit {
                 return Ok(());
             }
             let longer = digits * 10 + digit;
-            if length < MAX_DIGITS && begins_a_number(longer, length + 1) {
-                let stand = self.step(stand, b'0' + digit as u8)?;
-                self.go_on(stand, longer, length + 1)?;
+            if length < MAX_DIGITS && is_valid_prefix(longer, length + 1) {
+                let match_state = self.step(match_state, b'0' + digit as u8)?;
+                self.visit(match_state, longer, length + 1)?;
             }
         }
-        if self.found.len() == before {
-            self.barren.insert(here);
+        if self.examples.len() == before {
+            self.dead_ends.insert(key);
         }
         Ok(())
     }
 
-    fn step(&mut self, stand: Stand, byte: u8) -> Result<Stand, TooLong> {
+    fn step(&mut self, match_state: MatchState, byte: u8) -> Result<MatchState, BudgetExceeded> {
         self.steps += 1;
         if self.steps > MAX_STEPS {
-            return Err(TooLong);
+            return Err(BudgetExceeded);
         }
-        let Stand::At(state) = stand else { return Ok(stand) };
+        let MatchState::Pending(state) = match_state else { return Ok(match_state) };
         let next = self.automaton.next_state(&mut self.cache, state, byte)?;
         Ok(match next {
-            _ if next.is_match() => Stand::Matched,
-            _ if next.is_dead() => Stand::Lost,
-            _ => Stand::At(next),
+            _ if next.is_match() => MatchState::Matched,
+            _ if next.is_dead() => MatchState::Dead,
+            _ => MatchState::Pending(next),
         })
     }
 
     /// Whether a number that ends here matches.
-    fn matches(&mut self, stand: Stand) -> Result<bool, TooLong> {
-        Ok(match stand {
-            Stand::Matched => true,
-            Stand::At(state) => self.automaton.next_eoi_state(&mut self.cache, state)?.is_match(),
-            Stand::Lost => false,
+    fn matches(&mut self, match_state: MatchState) -> Result<bool, BudgetExceeded> {
+        Ok(match match_state {
+            MatchState::Matched => true,
+            MatchState::Pending(state) => self.automaton.next_eoi_state(&mut self.cache, state)?.is_match(),
+            MatchState::Dead => false,
         })
     }
 }
 
-/// Whether there are numbers that begin so: if so, one of them goes on with nothing but 2.
-fn begins_a_number(digits: u64, length: u32) -> bool {
-    let whole = if is_nanp(digits, length) { 11 } else { length.max(12) };
+/// Returns whether any valid number starts with `digits`. If one does, padding the prefix with 2s also gives a valid
+/// number.
+fn is_valid_prefix(digits: u64, length: u32) -> bool {
+    let full_length = if is_nanp(digits, length) { 11 } else { length.max(12) };
     digits >= 10_u64.pow(length - 1)
-        && PhoneNumber::asked((length..whole).fold(digits, |number, _| number * 10 + 2)).is_ok()
+        && PhoneNumber::from_u64_strict((length..full_length).fold(digits, |number, _| number * 10 + 2)).is_ok()
 }
 
-/// The digits on which it depends what can follow: those of a country or area code, or of an exchange, that is not
-/// complete.
-fn part_of_code(digits: u64, length: u32) -> u64 {
+/// Returns the digits that constrain the rest of the number: those of an incomplete country code, area code or
+/// exchange.
+fn partial_code(digits: u64, length: u32) -> u64 {
     match length {
         0..4 => digits,
-        // Behind a digit that no other length begins with, so that 5 is not 05.
+        // Prepend a 1, so that 5 and 05 are distinct.
         4..7 if is_nanp(digits, length) => 10_u64.pow(length - 4) + digits % 10_u64.pow(length - 4),
         _ => u64::from(is_nanp(digits, length)),
     }
@@ -141,9 +150,9 @@ fn is_nanp(digits: u64, length: u32) -> bool {
     length > 0 && digits / 10_u64.pow(length - 1) == 1
 }
 
-impl From<CacheError> for TooLong {
+impl From<CacheError> for BudgetExceeded {
     fn from(_: CacheError) -> Self {
-        TooLong
+        BudgetExceeded
     }
 }
 
@@ -154,23 +163,23 @@ mod tests {
 
     use super::*;
 
-    fn shown(expression: &str, wanted: usize) -> Vec<String> {
-        of(expression, wanted).expect("soon found").iter().map(ToString::to_string).collect()
+    fn formatted(expression: &str, limit: usize) -> Vec<String> {
+        find(expression, limit).expect("the search is within budget").iter().map(ToString::to_string).collect()
     }
 
     #[test]
-    fn the_first_numbers_are_such_as_nobody_has() {
-        assert_eq!(shown(r"^\+1201", 2), ["+12015550100", "+12015550101"]);
-        assert_eq!(shown(r"^\+1\d{3}800", 1), ["+12018000100"]);
-        assert_eq!(shown(r"99$", 2), ["+12015550199", "+12015550099"]);
-        assert_eq!(shown(r"^\+12015550(100|777)$", 9), ["+12015550100", "+12015550777"]);
-        assert!(shown(r"^\+65", 2).iter().all(|number| number.starts_with("+65")));
+    fn fictitious_numbers_come_first() {
+        assert_eq!(formatted(r"^\+1201", 2), ["+12015550100", "+12015550101"]);
+        assert_eq!(formatted(r"^\+1\d{3}800", 1), ["+12018000100"]);
+        assert_eq!(formatted(r"99$", 2), ["+12015550199", "+12015550099"]);
+        assert_eq!(formatted(r"^\+12015550(100|777)$", 9), ["+12015550100", "+12015550777"]);
+        assert!(formatted(r"^\+65", 2).iter().all(|number| number.starts_with("+65")));
     }
 
     #[test]
-    fn an_expression_of_very_many_states_is_left_undecided() {
+    fn expression_with_many_states_yields_no_examples() {
         for expression in [r"(0|1)*1(0|1){14}", r"[1-9]3[0-9]{11}x", r"([1-4]|[3-8])*[2-7][0-9]{12}-"] {
-            assert!(of(expression, 1).is_none_or(|found| found.is_empty()), "{expression}");
+            assert!(find(expression, 1).is_none_or(|examples| examples.is_empty()), "{expression}");
         }
     }
 
@@ -178,7 +187,7 @@ mod tests {
         prop_oneof![12_010_000_000u64..12_019_999_999, 2_000_000u64..999_999_999_999]
     }
 
-    fn part() -> impl Strategy<Value = &'static str> {
+    fn regex_fragment() -> impl Strategy<Value = &'static str> {
         prop_oneof![
             Just("^"),
             Just("$"),
@@ -204,7 +213,7 @@ mod tests {
 
         #[test]
         fn an_expression_without_examples_matches_no_number(
-            parts in proptest::collection::vec(part(), 1..6),
+            parts in proptest::collection::vec(regex_fragment(), 1..6),
             numbers in proptest::collection::vec(number(), 200),
         ) {
             let expression = parts.concat();
@@ -213,11 +222,11 @@ mod tests {
             let matches = |number: &PhoneNumber| {
                 regex.as_ref().is_ok_and(|regex| regex.is_match(number.to_string().as_bytes()))
             };
-            let found = of(&expression, 3).expect("soon found");
-            prop_assert!(found.iter().all(matches), "{}", expression);
-            if found.len() < 3 {
-                let asked = numbers.into_iter().filter_map(|number| PhoneNumber::asked(number).ok());
-                let others = asked.filter(|number| matches(number) && !found.contains(number)).count();
+            let examples = find(&expression, 3).expect("the search is within budget");
+            prop_assert!(examples.iter().all(matches), "{}", expression);
+            if examples.len() < 3 {
+                let valid = numbers.into_iter().filter_map(|number| PhoneNumber::from_u64_strict(number).ok());
+                let others = valid.filter(|number| matches(number) && !examples.contains(number)).count();
                 prop_assert_eq!(others, 0, "{}", expression);
             }
         }

@@ -18,13 +18,13 @@ use crate::suppression::{Origin, Scope};
 pub struct TenantOptions {
     /// Why the tenant is suspended, if it is.
     pub suspended: Option<String>,
-    /// Only for the default tenant: a request that names no tenant is rejected, instead of being for this one.
+    /// Only for the default tenant: reject requests that name no tenant, instead of using the default.
     pub require_tenant: bool,
-    /// Shared state and litigation registries that the tenant does without, wherever it is not subscribed to them.
+    /// Shared state and litigation registries that the tenant has chosen to ignore in areas it does not subscribe to.
     pub declines: BTreeSet<RegistryId>,
-    /// Its brands.
+    /// The tenant's declared brands.
     pub brands: DeclaredNames,
-    /// Its campaigns.
+    /// The tenant's declared campaigns.
     pub campaigns: DeclaredNames,
     /// A consumer's opt-out from one campaign applies to all.
     pub opt_outs_across_campaigns: bool,
@@ -33,7 +33,7 @@ pub struct TenantOptions {
     /// The legal name of the company, for reports.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub company_name: String,
-    /// Its settings for calling hours and consent.
+    /// The settings for calling hours and consent.
     #[serde(skip_serializing_if = "PolicySettings::is_default")]
     pub policies: PolicySettings,
     /// Only for the default tenant: the policy rules and closures of all tenants.
@@ -56,16 +56,18 @@ impl TenantOptions {
         *self == Self::default()
     }
 
-    /// Whether an opt-out applies to a call. A missing or unrecognized name on either side could be any, so then it applies.
+    /// Returns whether an opt-out applies to a call. A missing or unrecognized name on either side is treated as a
+    /// match.
     pub fn applies(&self, scope: &Scope, origin: Origin, brand: Option<&str>, campaign: Option<&str>) -> bool {
-        let (names, own, of_call) = match scope {
+        let (names, opt_out_name, call_name) = match scope {
             Scope::Tenant => return true,
             Scope::Campaign(_) if origin == Origin::Consumer && self.opt_outs_across_campaigns => return true,
-            Scope::Brand(own) => (&self.brands, own, brand),
-            Scope::Campaign(own) => (&self.campaigns, own, campaign),
+            Scope::Brand(opt_out_name) => (&self.brands, opt_out_name, brand),
+            Scope::Campaign(opt_out_name) => (&self.campaigns, opt_out_name, campaign),
         };
-        let of_call = of_call.and_then(|name| names.resolve(name));
-        of_call.is_none_or(|of_call| names.resolve(own).is_none_or(|own| own == of_call))
+        let call_name = call_name.and_then(|name| names.resolve(name));
+        call_name
+            .is_none_or(|call_name| names.resolve(opt_out_name).is_none_or(|opt_out_name| opt_out_name == call_name))
     }
 
     /// Whether a scope's name is neither a placeholder nor undeclared.
@@ -87,14 +89,14 @@ impl TenantOptions {
     }
 
     /// The first day on which the exemption's source is overdue unless it is imported again, if it has a maximum age.
-    pub fn source_end(&self, exemption: &Exemption) -> Option<Date> {
+    pub fn source_expiry(&self, exemption: &Exemption) -> Option<Date> {
         let source = self.exemption_sources.get(&exemption.source())?;
         Some(source.imported_on.saturating_add((i64::from(source.max_age_days) + 1).days()))
     }
 }
 
 impl ExemptionSource {
-    /// The most sources with a maximum age that a tenant can have.
+    /// The maximum number of such sources per tenant.
     pub const MAX: usize = 100;
 
     /// Whether the last import is too old.

@@ -4,29 +4,29 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{AreaSet, Holds, Tenant, TenantOptions, Terms};
-use crate::access::{Access, Permission, Reach};
-use crate::audit::Policy;
+use super::{AreaSet, ListTerms, Subscriptions, Tenant, TenantOptions};
+use crate::access::{Access, AccessScope, Permission};
+use crate::audit::TenantAuditPolicy;
 use crate::catalog::Change;
-use crate::gate::Stage;
+use crate::gate::RolloutStage;
 use crate::ids::{RegistryId, TenantId};
 
-const CLUSTER_ADMIN: Access = Access { permission: Permission::Cluster, reach: Reach::Cluster };
-const CLUSTER_WRITE: Access = Access { permission: Permission::Write, reach: Reach::Cluster };
+const CLUSTER_ADMIN: Access = Access { permission: Permission::Cluster, scope: AccessScope::Cluster };
+const CLUSTER_WRITE: Access = Access { permission: Permission::Write, scope: AccessScope::Cluster };
 
 /// New values for some of a tenant's settings. They are applied together or not at all.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SettingsPatch {
     /// The tenant.
     pub tenant: TenantId,
-    /// If set, a patch that would change another edition of the tenant is rejected.
+    /// If set, the patch may change the tenant only at this edition (resource version).
     pub edition: Option<u64>,
     /// The registries that the tenant is subscribed to and requires.
-    pub terms: Option<Terms>,
+    pub terms: Option<ListTerms>,
     /// The audit policy.
-    pub audit: Option<Policy>,
+    pub audit: Option<TenantAuditPolicy>,
     /// Rollout stages. `None` enforces the registry; registries that are not listed keep their stage.
-    pub rollout: BTreeMap<RegistryId, Option<Stage>>,
+    pub rollout: BTreeMap<RegistryId, Option<RolloutStage>>,
     /// The other settings.
     pub options: Option<TenantOptions>,
 }
@@ -54,7 +54,7 @@ impl SettingsPatch {
         terms.is_none() && audit.is_none() && options.is_none() && rollout.values().all(Option::is_none)
     }
 
-    /// Whether the tenant would be checked against less than before.
+    /// Returns whether the patch weakens the tenant's checks, for example by dropping a subscription or a requirement.
     pub fn loosens(&self, before: &Tenant) -> bool {
         let declines_more = |options: &TenantOptions| !options.declines.is_subset(&before.options.declines);
         let stops_requiring = |options: &TenantOptions| before.options.require_tenant && !options.require_tenant;
@@ -64,34 +64,34 @@ impl SettingsPatch {
 }
 
 impl Access {
-    /// Needed to check a tenant against less than before.
+    /// Needed to weaken a tenant's checks.
     pub const LOOSEN: Access = CLUSTER_WRITE;
     /// Needed to suspend or resume a tenant.
     pub const SUSPEND: Access = CLUSTER_ADMIN;
     /// Either is enough to change the lists that a tenant is checked against, unless the change loosens them.
     pub const SUBSCRIBE: [Access; 2] = [CLUSTER_ADMIN, CLUSTER_WRITE];
     /// Needed for a tenant's other settings.
-    pub const CONFIGURE: Access = Access { permission: Permission::Write, reach: Reach::Tenant };
+    pub const CONFIGURE: Access = Access { permission: Permission::Write, scope: AccessScope::Tenant };
 }
 
-impl Terms {
+impl ListTerms {
     /// Whether a subscription or a requirement of `before` is missing or smaller here.
-    pub fn is_looser_than(&self, before: &Terms) -> bool {
-        let holds_less = match (&self.holds, &before.holds) {
-            (Holds::Everything, _) => false,
-            (Holds::These(_), Holds::Everything) => true,
-            (Holds::These(now), Holds::These(before)) => lacks_any(now, before),
+    pub fn is_looser_than(&self, before: &ListTerms) -> bool {
+        let drops_subscription = match (&self.subscriptions, &before.subscriptions) {
+            (Subscriptions::Everything, _) => false,
+            (Subscriptions::These(_), Subscriptions::Everything) => true,
+            (Subscriptions::These(after), Subscriptions::These(before)) => lacks_any(after, before),
         };
-        holds_less
+        drops_subscription
             || (before.requires.federal && !self.requires.federal)
             || lacks_any(&self.requires.registries, &before.requires.registries)
     }
 }
 
-fn lacks_any(now: &BTreeMap<RegistryId, AreaSet>, before: &BTreeMap<RegistryId, AreaSet>) -> bool {
-    before.iter().any(|(registry, before)| match (now.get(registry), before) {
+fn lacks_any(after: &BTreeMap<RegistryId, AreaSet>, before: &BTreeMap<RegistryId, AreaSet>) -> bool {
+    before.iter().any(|(registry, before)| match (after.get(registry), before) {
         (Some(AreaSet::All), _) => false,
-        (Some(AreaSet::These(now)), AreaSet::These(before)) => !before.is_subset(now),
+        (Some(AreaSet::These(after)), AreaSet::These(before)) => !before.is_subset(after),
         _ => true,
     })
 }

@@ -7,7 +7,7 @@ use super::*;
 use crate::area::Area;
 use crate::registry::{Coverage, Settings};
 use crate::rule::{Pattern, Rule};
-use crate::tenant::{AreaSet, DEFAULT_TENANT_ID, Holds, Requires, Tenant, Tenants, Terms};
+use crate::tenant::{AreaSet, DEFAULT_TENANT_ID, ListTerms, RequiredCoverage, Subscriptions, Tenant, Tenants};
 use crate::view::ActiveVersion;
 
 const FEDERAL: RegistryId = RegistryId(1);
@@ -34,10 +34,11 @@ fn one_area(code: &str, list_date: Date) -> Coverage {
 
 fn registry(id: RegistryId, kind: RegistryKind, coverage: Option<Coverage>) -> ViewRegistry {
     let active = coverage.map(|coverage| ActiveVersion { id: VersionId(4), coverage });
-    ViewRegistry::first(id, kind.as_str(), kind, &Settings::default(), active)
+    ViewRegistry::with_first_list(id, kind.as_str(), kind, &Settings::default(), active)
 }
 
-/// A federal list of area code 201 of 9 November 2026, an internal registry, and a litigation list of everywhere.
+/// A federal list for area code 201 dated 2026-11-09, an internal registry, and a litigation list that covers all
+/// numbers.
 fn view() -> View {
     View {
         revision: 5,
@@ -46,26 +47,26 @@ fn view() -> View {
             registry(INTERNAL, RegistryKind::Internal, None),
             registry(LITIGATION, RegistryKind::Litigation, Some(Coverage::Everywhere(source(date(2026, 11, 9))))),
         ],
-        tenants: tenants(Terms::everything(), Terms::default()),
+        tenants: tenants(ListTerms::everything(), ListTerms::default()),
         rules: Arc::default(),
-        unconfirmed: false,
+        restore_unconfirmed: false,
     }
 }
 
-fn tenants(default: Terms, other: Terms) -> Tenants {
+fn tenants(default: ListTerms, other: ListTerms) -> Tenants {
     let tenant = |id, name: &str, terms| Tenant::new(id, name, terms);
     [tenant(DEFAULT_TENANT_ID, "default", default), tenant(OTHER_TENANT, "other", other)].into_iter().collect()
 }
 
-fn opt_out(registry: RegistryId, origin: Origin) -> LiveFinding {
-    LiveFinding { registry, id: RequestId(9), tenant: DEFAULT_TENANT_ID, scope: Scope::Tenant, origin }
+fn opt_out(registry: RegistryId, origin: Origin) -> OptOutFinding {
+    OptOutFinding { registry, id: RequestId(9), tenant: DEFAULT_TENANT_ID, scope: Scope::Tenant, origin }
 }
 
 fn consent() -> Exemption {
     Exemption {
         id: RequestId(8),
         tenant: DEFAULT_TENANT_ID,
-        ground: Ground::Consent,
+        basis: Basis::Consent,
         since: date(2026, 1, 1),
         expires_ms: Some(1_000),
         details: Vec::new(),
@@ -73,27 +74,27 @@ fn consent() -> Exemption {
     }
 }
 
-fn on(today: Date) -> Now {
-    Now { today, ms: 999 }
+fn time_on(today: Date) -> CheckTime {
+    CheckTime { today, ms: 999 }
 }
 
-fn ask(text: &str, findings: &Findings, view: &View, today: Date) -> Judgement {
-    judge(number(text), findings, view, &CallScope::tenant(DEFAULT_TENANT_ID), on(today))
+fn check_number(text: &str, findings: &Findings, view: &View, today: Date) -> Evaluation {
+    evaluate(number(text), findings, view, &CallScope::tenant(DEFAULT_TENANT_ID), time_on(today))
 }
 
 const TODAY: Date = date(2026, 11, 21);
 
-fn nothing() -> Findings {
+fn no_findings() -> Findings {
     Findings::default()
 }
 
 #[test]
-fn a_covered_unlisted_number_is_clear_with_the_lists_that_were_asked() {
-    let judged = ask("2015550155", &nothing(), &view(), TODAY);
-    assert_eq!(judged.verdict, Verdict::Clear);
-    assert!(judged.reasons.is_empty());
-    assert_eq!(judged.evidence.len(), 2);
-    let federal = &judged.evidence[0];
+fn covered_unlisted_number_is_clear_with_evidence() {
+    let evaluation = check_number("2015550155", &no_findings(), &view(), TODAY);
+    assert_eq!(evaluation.verdict, Verdict::Clear);
+    assert!(evaluation.reasons.is_empty());
+    assert_eq!(evaluation.evidence.len(), 2);
+    let federal = &evaluation.evidence[0];
     assert_eq!(federal.registry, "federal");
     assert_eq!(federal.version, Some(VersionId(4)));
     assert!(!federal.listed);
@@ -101,32 +102,42 @@ fn a_covered_unlisted_number_is_clear_with_the_lists_that_were_asked() {
 }
 
 #[test]
-fn until_a_restore_is_confirmed_no_number_is_clear_and_what_lists_one_lists_it() {
-    let restored = View { unconfirmed: true, ..view() };
-    let judged = ask("2015550155", &nothing(), &restored, TODAY);
-    assert_eq!((judged.verdict, judged.evidence.len()), (Verdict::Unknown(Cause::Restored), 2));
-    let listing = Findings { live: vec![opt_out(INTERNAL, Origin::Consumer)], ..nothing() };
-    assert_eq!(ask("2015550155", &listing, &restored, TODAY).verdict, Verdict::Listed);
-    assert_eq!(ask("2125550155", &nothing(), &restored, TODAY).verdict, Verdict::Unknown(Cause::NotCovered));
+fn unconfirmed_restore_blocks_clear_but_not_listed() {
+    let restored = View { restore_unconfirmed: true, ..view() };
+    let evaluation = check_number("2015550155", &no_findings(), &restored, TODAY);
+    assert_eq!((evaluation.verdict, evaluation.evidence.len()), (Verdict::Unknown(Cause::Restored), 2));
+    let listing = Findings { opt_outs: vec![opt_out(INTERNAL, Origin::Consumer)], ..no_findings() };
+    assert_eq!(check_number("2015550155", &listing, &restored, TODAY).verdict, Verdict::Listed);
+    assert_eq!(
+        check_number("2125550155", &no_findings(), &restored, TODAY).verdict,
+        Verdict::Unknown(Cause::NotCovered)
+    );
 }
 
 #[test]
 fn an_uncovered_area_is_unknown_whatever_other_lists_cover() {
-    assert_eq!(ask("2125550155", &nothing(), &view(), TODAY).verdict, Verdict::Unknown(Cause::NotCovered));
+    assert_eq!(check_number("2125550155", &no_findings(), &view(), TODAY).verdict, Verdict::Unknown(Cause::NotCovered));
 }
 
 #[test]
 fn a_country_without_a_federal_list_is_unknown() {
-    assert_eq!(ask("+442071234567", &nothing(), &view(), TODAY).verdict, Verdict::Unknown(Cause::NotCovered));
+    assert_eq!(
+        check_number("+442071234567", &no_findings(), &view(), TODAY).verdict,
+        Verdict::Unknown(Cause::NotCovered)
+    );
 }
 
 #[test]
 fn a_list_is_fresh_on_its_31st_day_and_stale_on_its_32nd() {
-    let at = |today| ask("2015550155", &nothing(), &view(), today).verdict;
-    assert_eq!(at(date(2026, 12, 10)), Verdict::Clear);
-    assert_eq!(at(date(2026, 12, 11)), Verdict::Unknown(Cause::Stale));
-    assert_eq!(at(date(2027, 12, 11)), Verdict::Unknown(Cause::Stale));
-    assert_eq!(at(date(2026, 11, 8)), Verdict::Unknown(Cause::Stale), "a list dated in the future clears nobody");
+    let verdict_on = |today| check_number("2015550155", &no_findings(), &view(), today).verdict;
+    assert_eq!(verdict_on(date(2026, 12, 10)), Verdict::Clear);
+    assert_eq!(verdict_on(date(2026, 12, 11)), Verdict::Unknown(Cause::Stale));
+    assert_eq!(verdict_on(date(2027, 12, 11)), Verdict::Unknown(Cause::Stale));
+    assert_eq!(
+        verdict_on(date(2026, 11, 8)),
+        Verdict::Unknown(Cause::Stale),
+        "a future-dated list must not give CLEAR"
+    );
 }
 
 #[test]
@@ -137,104 +148,111 @@ fn a_fresh_federal_list_does_not_make_up_for_a_stale_one() {
         ..registry(RegistryId(9), RegistryKind::Federal, Some(one_area("201", date(2020, 1, 1))))
     };
     view.registries.push(stale);
-    assert_eq!(ask("2015550155", &nothing(), &view, TODAY).verdict, Verdict::Unknown(Cause::Stale));
+    assert_eq!(check_number("2015550155", &no_findings(), &view, TODAY).verdict, Verdict::Unknown(Cause::Stale));
 }
 
 #[test]
 fn a_stale_state_list_that_covers_the_number_makes_it_unknown() {
     let mut view = view();
     view.registries.push(registry(STATE, RegistryKind::State, Some(one_area("201", date(2026, 10, 1)))));
-    assert_eq!(ask("2015550155", &nothing(), &view, TODAY).verdict, Verdict::Unknown(Cause::Stale));
+    assert_eq!(check_number("2015550155", &no_findings(), &view, TODAY).verdict, Verdict::Unknown(Cause::Stale));
     view.registries[3].max_age_days = 60;
-    assert_eq!(ask("2015550155", &nothing(), &view, TODAY).verdict, Verdict::Clear);
+    assert_eq!(check_number("2015550155", &no_findings(), &view, TODAY).verdict, Verdict::Clear);
 }
 
 #[test]
 fn a_listed_number_is_listed_even_where_nothing_covers_it_or_lists_are_stale() {
-    let findings = Findings { bulk: vec![LITIGATION], ..nothing() };
-    let judged = ask("2125550155", &findings, &view(), date(2030, 1, 1));
-    assert_eq!(judged.verdict, Verdict::Listed);
-    assert_eq!(judged.reasons, [Reason::LitigationList]);
-    assert!(judged.evidence[0].listed);
+    let findings = Findings { lists: vec![LITIGATION], ..no_findings() };
+    let evaluation = check_number("2125550155", &findings, &view(), date(2030, 1, 1));
+    assert_eq!(evaluation.verdict, Verdict::Listed);
+    assert_eq!(evaluation.reasons, [Reason::LitigationList]);
+    assert!(evaluation.evidence[0].listed);
 }
 
 #[test]
-fn reasons_come_in_their_fixed_order_and_once() {
+fn reasons_are_sorted_and_deduplicated() {
     let findings = Findings {
-        bulk: vec![FEDERAL, LITIGATION],
-        live: vec![
+        lists: vec![FEDERAL, LITIGATION],
+        opt_outs: vec![
             opt_out(INTERNAL, Origin::Company),
             opt_out(INTERNAL, Origin::Consumer),
             opt_out(INTERNAL, Origin::Consumer),
         ],
-        ..nothing()
+        ..no_findings()
     };
-    let judged = ask("2015550100", &findings, &view(), TODAY);
+    let evaluation = check_number("2015550100", &findings, &view(), TODAY);
     assert_eq!(
-        judged.reasons,
+        evaluation.reasons,
         [Reason::ConsumerOptOut, Reason::InternalSuppression, Reason::LitigationList, Reason::FederalDncRegistry]
     );
-    assert_eq!(judged.evidence.len(), 5);
-    assert_eq!(judged.evidence[0].suppression, Some(RequestId(9)));
-    assert_eq!(judged.evidence[4].registry, "federal");
+    assert_eq!(evaluation.evidence.len(), 5);
+    assert_eq!(evaluation.evidence[0].suppression, Some(RequestId(9)));
+    assert_eq!(evaluation.evidence[4].registry, "federal");
 }
 
 #[test]
-fn an_entry_of_an_unknown_registry_still_lists() {
-    let live = vec![opt_out(RegistryId(78), Origin::Consumer)];
-    let findings = Findings { bulk: vec![RegistryId(77)], live, ..nothing() };
-    let judged = ask("2015550100", &findings, &view(), TODAY);
-    assert_eq!(judged.verdict, Verdict::Listed);
-    assert_eq!(judged.evidence[1].registry, "registry 77");
+fn match_in_unknown_registry_is_listed() {
+    let opt_outs = vec![opt_out(RegistryId(78), Origin::Consumer)];
+    let findings = Findings { lists: vec![RegistryId(77)], opt_outs, ..no_findings() };
+    let evaluation = check_number("2015550100", &findings, &view(), TODAY);
+    assert_eq!(evaluation.verdict, Verdict::Listed);
+    assert_eq!(evaluation.evidence[1].registry, "registry 77");
 }
 
 #[test]
-fn a_tenant_is_not_answered_from_what_it_does_not_hold() {
-    let findings =
-        Findings { bulk: vec![FEDERAL, LITIGATION], live: vec![opt_out(INTERNAL, Origin::Consumer)], ..nothing() };
+fn tenant_uses_only_subscribed_or_owned_lists() {
+    let findings = Findings {
+        lists: vec![FEDERAL, LITIGATION],
+        opt_outs: vec![opt_out(INTERNAL, Origin::Consumer)],
+        ..no_findings()
+    };
     let mut view = view();
-    let asks = |view: &View| judge(number("2015550100"), &findings, view, &CallScope::tenant(OTHER_TENANT), on(TODAY));
-    let judged = asks(&view);
-    assert_eq!(judged.verdict, Verdict::Unknown(Cause::NotCovered));
-    assert!(judged.evidence.is_empty());
+    let check_as_other =
+        |view: &View| evaluate(number("2015550100"), &findings, view, &CallScope::tenant(OTHER_TENANT), time_on(TODAY));
+    let evaluation = check_as_other(&view);
+    assert_eq!(evaluation.verdict, Verdict::Unknown(Cause::NotCovered));
+    assert!(evaluation.evidence.is_empty());
     let areas = AreaSet::These(BTreeSet::from([area("202")]));
-    let holding = |areas| Terms { holds: Holds::These(BTreeMap::from([(FEDERAL, areas)])), ..Terms::default() };
-    view.tenants = tenants(Terms::everything(), holding(areas));
-    assert_eq!(asks(&view).verdict, Verdict::Unknown(Cause::NotCovered));
-    view.tenants = tenants(Terms::everything(), holding(AreaSet::All));
-    assert_eq!(asks(&view).reasons, [Reason::FederalDncRegistry]);
-    // Its own it holds anyway, and nobody else does.
+    let subscribed_to = |areas| ListTerms {
+        subscriptions: Subscriptions::These(BTreeMap::from([(FEDERAL, areas)])),
+        ..ListTerms::default()
+    };
+    view.tenants = tenants(ListTerms::everything(), subscribed_to(areas));
+    assert_eq!(check_as_other(&view).verdict, Verdict::Unknown(Cause::NotCovered));
+    view.tenants = tenants(ListTerms::everything(), subscribed_to(AreaSet::All));
+    assert_eq!(check_as_other(&view).reasons, [Reason::FederalDncRegistry]);
+    // A tenant uses its own registry without a subscription, and no other tenant uses it.
     view.registries[2].owner = Some(OTHER_TENANT);
-    assert_eq!(asks(&view).reasons, [Reason::LitigationList, Reason::FederalDncRegistry]);
-    assert!(!ask("2015550100", &findings, &view, TODAY).reasons.contains(&Reason::LitigationList));
+    assert_eq!(check_as_other(&view).reasons, [Reason::LitigationList, Reason::FederalDncRegistry]);
+    assert!(!check_number("2015550100", &findings, &view, TODAY).reasons.contains(&Reason::LitigationList));
 }
 
 #[test]
-fn a_missing_list_is_never_named_after_the_registry_of_another_tenant() {
+fn missing_list_never_reveals_another_tenants_registry() {
     let mut view = view();
     view.registries[0].owner = Some(OTHER_TENANT);
-    let judged = ask("2015550155", &nothing(), &view, TODAY);
-    assert_eq!(judged.verdict, Verdict::Unknown(Cause::NotCovered));
-    let missing: Vec<_> = judged.missing.into_iter().map(|list| (list.registry, list.fault)).collect();
-    assert_eq!(missing, [(None, Fault::NoRegistry)]);
+    let evaluation = check_number("2015550155", &no_findings(), &view, TODAY);
+    assert_eq!(evaluation.verdict, Verdict::Unknown(Cause::NotCovered));
+    let missing: Vec<_> = evaluation.missing.into_iter().map(|list| (list.registry, list.fault)).collect();
+    assert_eq!(missing, [(None, ListFault::NoRegistry)]);
 }
 
 #[test]
-fn a_tenant_that_nobody_knows_is_never_told_that_a_number_is_clear() {
-    let stranger = CallScope::tenant(TenantId(99));
-    let judged = judge(number("2015550155"), &nothing(), &view(), &stranger, on(TODAY));
-    assert_eq!(judged.verdict, Verdict::Unknown(Cause::NotCovered));
+fn unknown_tenant_never_gets_clear() {
+    let unknown_tenant = CallScope::tenant(TenantId(99));
+    let evaluation = evaluate(number("2015550155"), &no_findings(), &view(), &unknown_tenant, time_on(TODAY));
+    assert_eq!(evaluation.verdict, Verdict::Unknown(Cause::NotCovered));
 }
 
 #[test]
-fn what_a_tenant_requires_must_cover_the_number_and_be_fresh() {
+fn required_lists_must_cover_the_number_and_be_current() {
     let mut view = view();
     view.registries.push(registry(STATE, RegistryKind::Partner, Some(one_area("201", date(2026, 11, 9)))));
     let mut requires = |federal, registries: &[(RegistryId, AreaSet)]| {
         let registries = registries.iter().cloned().collect();
-        let terms = Terms { requires: Requires { federal, registries }, ..Terms::everything() };
-        view.tenants = tenants(terms, Terms::default());
-        ask("2015550155", &nothing(), &view, TODAY).verdict
+        let terms = ListTerms { requires: RequiredCoverage { federal, registries }, ..ListTerms::everything() };
+        view.tenants = tenants(terms, ListTerms::default());
+        check_number("2015550155", &no_findings(), &view, TODAY).verdict
     };
     assert_eq!(requires(true, &[(STATE, AreaSet::All)]), Verdict::Clear);
     assert_eq!(requires(false, &[]), Verdict::Clear);
@@ -242,24 +260,25 @@ fn what_a_tenant_requires_must_cover_the_number_and_be_fresh() {
     assert_eq!(requires(true, &[(RegistryId(50), AreaSet::All)]), Verdict::Unknown(Cause::NotCovered));
     let elsewhere = AreaSet::These(BTreeSet::from([area("202")]));
     assert_eq!(requires(true, &[(RegistryId(50), elsewhere)]), Verdict::Clear);
-    // The partners' list is older than it may be: nobody minds, unless it is required.
+    // An expired partner list matters only if the tenant requires it.
     view.registries[3].max_age_days = 5;
     let mut requires = |registries: &[(RegistryId, AreaSet)]| {
-        let requires = Requires { registries: registries.iter().cloned().collect(), ..Requires::default() };
-        view.tenants = tenants(Terms { requires, ..Terms::everything() }, Terms::default());
-        ask("2015550155", &nothing(), &view, TODAY).verdict
+        let requires =
+            RequiredCoverage { registries: registries.iter().cloned().collect(), ..RequiredCoverage::default() };
+        view.tenants = tenants(ListTerms { requires, ..ListTerms::everything() }, ListTerms::default());
+        check_number("2015550155", &no_findings(), &view, TODAY).verdict
     };
     assert_eq!(requires(&[]), Verdict::Clear);
     assert_eq!(requires(&[(STATE, AreaSet::All)]), Verdict::Unknown(Cause::Stale));
 }
 
 #[test]
-fn a_scoped_suppression_holds_for_its_calls_and_for_those_that_do_not_say() {
-    let entry = LiveFinding { scope: Scope::Brand("acme".into()), ..opt_out(INTERNAL, Origin::Consumer) };
-    let findings = Findings { live: vec![entry], ..nothing() };
+fn brand_opt_out_applies_to_same_or_unspecified_brand() {
+    let entry = OptOutFinding { scope: Scope::Brand("acme".into()), ..opt_out(INTERNAL, Origin::Consumer) };
+    let findings = Findings { opt_outs: vec![entry], ..no_findings() };
     let verdict = |brand: Option<&str>| {
-        let asker = CallScope { brand: brand.map(str::to_owned), ..CallScope::tenant(DEFAULT_TENANT_ID) };
-        judge(number("2015550155"), &findings, &view(), &asker, on(TODAY)).verdict
+        let call = CallScope { brand: brand.map(str::to_owned), ..CallScope::tenant(DEFAULT_TENANT_ID) };
+        evaluate(number("2015550155"), &findings, &view(), &call, time_on(TODAY)).verdict
     };
     assert_eq!(verdict(None), Verdict::Listed);
     assert_eq!(verdict(Some("acme")), Verdict::Listed);
@@ -267,7 +286,7 @@ fn a_scoped_suppression_holds_for_its_calls_and_for_those_that_do_not_say() {
 }
 
 #[test]
-fn a_rule_lists_and_is_named_with_its_description() {
+fn matching_rule_is_reported_with_its_description() {
     let rule = Rule {
         id: RequestId(5),
         tenant: None,
@@ -278,58 +297,59 @@ fn a_rule_lists_and_is_named_with_its_description() {
     };
     let mut view = view();
     view.rules = Arc::new([rule].into_iter().collect());
-    let judged = ask("2015550155", &nothing(), &view, TODAY);
-    assert_eq!(judged.reasons, [Reason::MatchedSuppressionRule]);
-    assert_eq!(judged.evidence[0].rule, Some((RequestId(5), "test exchange".into())));
-    assert_eq!(ask("2012220155", &nothing(), &view, TODAY).verdict, Verdict::Clear);
+    let evaluation = check_number("2015550155", &no_findings(), &view, TODAY);
+    assert_eq!(evaluation.reasons, [Reason::MatchedSuppressionRule]);
+    assert_eq!(evaluation.evidence[0].rule, Some((RequestId(5), "test exchange".into())));
+    assert_eq!(check_number("2012220155", &no_findings(), &view, TODAY).verdict, Verdict::Clear);
 }
 
 #[test]
-fn an_exemption_lifts_a_federal_listing_and_the_answer_names_it() {
-    let findings = Findings { bulk: vec![FEDERAL], exemptions: vec![consent()], ..nothing() };
-    let judged = ask("2015550155", &findings, &view(), TODAY);
-    assert_eq!(judged.verdict, Verdict::Clear);
-    assert_eq!(judged.exemption, Some((RequestId(8), Ground::Consent)));
-    assert!(judged.evidence[0].listed && judged.evidence[0].lifted);
-    // Not that of another tenant, and not once it has ended.
-    let of_other = Exemption { tenant: OTHER_TENANT, ..consent() };
-    let findings = Findings { bulk: vec![FEDERAL], exemptions: vec![of_other], ..nothing() };
-    assert_eq!(ask("2015550155", &findings, &view(), TODAY).verdict, Verdict::Listed);
-    let ended = Exemption { expires_ms: Some(999), ..consent() };
-    let findings = Findings { bulk: vec![FEDERAL], exemptions: vec![ended], ..nothing() };
-    assert_eq!(ask("2015550155", &findings, &view(), TODAY).verdict, Verdict::Listed);
+fn exemption_overrides_federal_listing_and_is_reported() {
+    let findings = Findings { lists: vec![FEDERAL], exemptions: vec![consent()], ..no_findings() };
+    let evaluation = check_number("2015550155", &findings, &view(), TODAY);
+    assert_eq!(evaluation.verdict, Verdict::Clear);
+    assert_eq!(evaluation.exemption, Some((RequestId(8), Basis::Consent)));
+    assert!(evaluation.evidence[0].listed && evaluation.evidence[0].overridden);
+    // Another tenant's exemption does not apply, and neither does an expired one.
+    let foreign = Exemption { tenant: OTHER_TENANT, ..consent() };
+    let findings = Findings { lists: vec![FEDERAL], exemptions: vec![foreign], ..no_findings() };
+    assert_eq!(check_number("2015550155", &findings, &view(), TODAY).verdict, Verdict::Listed);
+    let expired = Exemption { expires_ms: Some(999), ..consent() };
+    let findings = Findings { lists: vec![FEDERAL], exemptions: vec![expired], ..no_findings() };
+    assert_eq!(check_number("2015550155", &findings, &view(), TODAY).verdict, Verdict::Listed);
 }
 
 #[test]
-fn no_exemption_lifts_an_internal_request_a_litigation_list_or_a_rule() {
-    let live = vec![opt_out(INTERNAL, Origin::Consumer)];
-    let findings = Findings { bulk: vec![FEDERAL], live, exemptions: vec![consent()] };
-    let judged = ask("2015550155", &findings, &view(), TODAY);
-    assert_eq!(judged.verdict, Verdict::Listed);
-    assert_eq!(judged.reasons, [Reason::ConsumerOptOut]);
-    let findings = Findings { bulk: vec![FEDERAL, LITIGATION], exemptions: vec![consent()], ..nothing() };
-    assert_eq!(ask("2015550155", &findings, &view(), TODAY).reasons, [Reason::LitigationList]);
+fn exemption_does_not_override_opt_out_or_litigation_list() {
+    let opt_outs = vec![opt_out(INTERNAL, Origin::Consumer)];
+    let findings = Findings { lists: vec![FEDERAL], opt_outs, exemptions: vec![consent()] };
+    let evaluation = check_number("2015550155", &findings, &view(), TODAY);
+    assert_eq!(evaluation.verdict, Verdict::Listed);
+    assert_eq!(evaluation.reasons, [Reason::ConsumerOptOut]);
+    let findings = Findings { lists: vec![FEDERAL, LITIGATION], exemptions: vec![consent()], ..no_findings() };
+    assert_eq!(check_number("2015550155", &findings, &view(), TODAY).reasons, [Reason::LitigationList]);
 }
 
 #[test]
-fn a_clear_is_valid_until_the_moment_when_it_stops_being_clear() {
-    let at = |ms: u64| {
+fn valid_until_is_the_exact_end_of_clear() {
+    let time_at = |ms: u64| {
         let moment = jiff::Timestamp::from_millisecond(ms as i64).expect("a time");
-        Now { today: moment.to_zoned(jiff::tz::TimeZone::UTC).date(), ms }
+        CheckTime { today: moment.to_zoned(jiff::tz::TimeZone::UTC).date(), ms }
     };
     let start = 1_795_250_000_000;
-    let exempt = |exemptions| Findings { bulk: vec![FEDERAL], exemptions, ..nothing() };
+    let exempt = |exemptions| Findings { lists: vec![FEDERAL], exemptions, ..no_findings() };
     let expiring = Exemption { expires_ms: Some(start + 5_000), ..consent() };
-    let inquiry = Exemption { ground: Ground::Inquiry, since: date(2026, 8, 25), expires_ms: None, ..consent() };
+    let inquiry = Exemption { basis: Basis::Inquiry, since: date(2026, 8, 25), expires_ms: None, ..consent() };
     let permanent = Exemption { expires_ms: None, ..consent() };
     for findings in [
-        nothing(),
+        no_findings(),
         exempt(vec![expiring.clone()]),
         exempt(vec![inquiry.clone()]),
         exempt(vec![expiring.clone(), inquiry]),
         exempt(vec![expiring, permanent]),
     ] {
-        let check = |ms| judge(number("2015550155"), &findings, &view(), &CallScope::tenant(DEFAULT_TENANT_ID), at(ms));
+        let check =
+            |ms| evaluate(number("2015550155"), &findings, &view(), &CallScope::tenant(DEFAULT_TENANT_ID), time_at(ms));
         let until = check(start).valid_until_ms.expect("the federal list expires");
         assert_eq!(check(until - 1).verdict, Verdict::Clear, "{findings:?}");
         assert_ne!(check(until).verdict, Verdict::Clear, "{findings:?}");
@@ -339,50 +359,56 @@ fn a_clear_is_valid_until_the_moment_when_it_stops_being_clear() {
 
 #[test]
 fn an_exempted_number_is_still_unknown_where_lists_are_stale() {
-    let findings = Findings { bulk: vec![FEDERAL], exemptions: vec![consent()], ..nothing() };
-    let judged = ask("2015550155", &findings, &view(), date(2027, 1, 1));
-    assert_eq!(judged.verdict, Verdict::Unknown(Cause::Stale));
+    let findings = Findings { lists: vec![FEDERAL], exemptions: vec![consent()], ..no_findings() };
+    let evaluation = check_number("2015550155", &findings, &view(), date(2027, 1, 1));
+    assert_eq!(evaluation.verdict, Verdict::Unknown(Cause::Stale));
 }
 
 #[test]
-fn a_rollout_lets_pass_only_what_is_clear_but_for_its_registries() {
-    use crate::gate::{Passage, passage};
+fn rollout_allows_only_otherwise_clear_numbers() {
+    use crate::gate::{GateOutcome, decide_call};
     let mut view = view();
     let shadow = "shadow".parse().expect("a stage");
-    // The catalog refuses the last two; the gate does not rely on that.
+    // The catalog rejects rollouts of the last two, but the gate must not rely on that.
     let rollout = [FEDERAL, LITIGATION, INTERNAL].map(|registry| (registry, shadow)).into();
-    view.tenants.insert(Tenant { rollout, ..Tenant::new(DEFAULT_TENANT_ID, "default", Terms::everything()) });
+    view.tenants.insert(Tenant { rollout, ..Tenant::new(DEFAULT_TENANT_ID, "default", ListTerms::everything()) });
     let gate = |text: &str, findings: &Findings, view: &View, today| {
-        passage(number(text), &ask(text, findings, view, today), view, &CallScope::tenant(DEFAULT_TENANT_ID), on(today))
+        decide_call(
+            number(text),
+            &check_number(text, findings, view, today),
+            view,
+            &CallScope::tenant(DEFAULT_TENANT_ID),
+            time_on(today),
+        )
     };
-    let federal = Findings { bulk: vec![FEDERAL], ..nothing() };
-    assert_eq!(gate("2015550155", &nothing(), &view, TODAY), Passage::Clear);
-    assert_eq!(gate("2015550155", &federal, &view, TODAY), Passage::LetPass(vec![FEDERAL]));
-    let opted_out = Findings { live: vec![opt_out(INTERNAL, Origin::Company)], ..federal.clone() };
+    let federal = Findings { lists: vec![FEDERAL], ..no_findings() };
+    assert_eq!(gate("2015550155", &no_findings(), &view, TODAY), GateOutcome::Clear);
+    assert_eq!(gate("2015550155", &federal, &view, TODAY), GateOutcome::AllowedByRollout(vec![FEDERAL]));
+    let opted_out = Findings { opt_outs: vec![opt_out(INTERNAL, Origin::Company)], ..federal.clone() };
     for (text, findings, view, today) in [
-        ("2015550155", &Findings { bulk: vec![FEDERAL, LITIGATION], ..nothing() }, &view, TODAY),
+        ("2015550155", &Findings { lists: vec![FEDERAL, LITIGATION], ..no_findings() }, &view, TODAY),
         ("2015550155", &opted_out, &view, TODAY),
         ("2015550155", &federal, &view, date(2027, 1, 1)),
-        ("2015550155", &federal, &View { unconfirmed: true, ..view.clone() }, TODAY),
+        ("2015550155", &federal, &View { restore_unconfirmed: true, ..view.clone() }, TODAY),
         ("2015550155", &federal, &self::view(), TODAY),
-        ("2125550155", &nothing(), &view, TODAY),
+        ("2125550155", &no_findings(), &view, TODAY),
     ] {
-        assert_eq!(gate(text, findings, view, today), Passage::Stopped, "{findings:?} on {today}");
+        assert_eq!(gate(text, findings, view, today), GateOutcome::Denied, "{findings:?} on {today}");
     }
 }
 
 #[test]
 fn express_consent_overrides_no_listing_and_a_brands_consent_counts_only_for_that_brand() {
-    let listed = |exemption| Findings { bulk: vec![FEDERAL], exemptions: vec![exemption], ..nothing() };
+    let listed = |exemption| Findings { lists: vec![FEDERAL], exemptions: vec![exemption], ..no_findings() };
     let result = |findings: &Findings, brand: Option<&str>| {
         let scope = CallScope { brand: brand.map(String::from), ..CallScope::tenant(DEFAULT_TENANT_ID) };
-        let judged = judge(number("2015550155"), findings, &view(), &scope, on(TODAY));
-        (judged.verdict, judged.consent)
+        let evaluation = evaluate(number("2015550155"), findings, &view(), &scope, time_on(TODAY));
+        (evaluation.verdict, evaluation.consent)
     };
-    let of_ground = |ground| result(&listed(Exemption { ground, since: TODAY, ..consent() }), None);
-    assert_eq!(of_ground(Ground::ExpressConsent), (Verdict::Listed, Consent::Express));
-    assert_eq!(of_ground(Ground::Purchase), (Verdict::Clear, Consent::None));
-    // Field 9 of the details.
+    let for_basis = |ground| result(&listed(Exemption { basis: ground, since: TODAY, ..consent() }), None);
+    assert_eq!(for_basis(Basis::ExpressConsent), (Verdict::Listed, Consent::Express));
+    assert_eq!(for_basis(Basis::Purchase), (Verdict::Clear, Consent::None));
+    // The brand is Protobuf field 9 of the details.
     let branded = listed(Exemption { details: b"\x4a\x04Acme".to_vec(), ..consent() });
     assert_eq!(result(&branded, Some("ACME Inc.")), (Verdict::Clear, Consent::Written));
     for other in [None, Some("Apex"), Some("null")] {
@@ -391,7 +417,7 @@ fn express_consent_overrides_no_listing_and_a_brands_consent_counts_only_for_tha
 }
 
 #[test]
-fn a_number_is_a_landline_only_by_three_current_files_and_none_of_them_lists_it() {
+fn landline_needs_three_current_files_and_verdict_is_unaffected() {
     use crate::policy::LineFile::{PortedToLandline, PortedToWireless, WirelessBlocks};
     let [blocks, ported_in, ported_out] = [5, 6, 7].map(RegistryId);
     let mut view = view();
@@ -402,19 +428,20 @@ fn a_number_is_a_landline_only_by_three_current_files_and_none_of_them_lists_it(
             Some(Coverage::Everywhere(source(date(2026, 11, 9)))),
         ));
     }
-    let of = |view: &View, bulk: &[RegistryId], day| {
-        let judged = ask("2015550155", &Findings { bulk: bulk.into(), ..nothing() }, view, date(2026, 11, day));
-        assert_eq!((judged.verdict, judged.evidence.len()), (Verdict::Clear, 2));
-        judged.line_type
+    let line_type_of = |view: &View, lists: &[RegistryId], day| {
+        let evaluation =
+            check_number("2015550155", &Findings { lists: lists.into(), ..no_findings() }, view, date(2026, 11, day));
+        assert_eq!((evaluation.verdict, evaluation.evidence.len()), (Verdict::Clear, 2));
+        evaluation.line_type
     };
-    for (bulk, fresh, stale) in [
+    for (lists, fresh, stale) in [
         (vec![], LineType::Landline, LineType::Unknown),
         (vec![blocks], LineType::Wireless, LineType::Wireless),
         (vec![blocks, ported_out], LineType::Landline, LineType::Wireless),
         (vec![ported_in, ported_out], LineType::Wireless, LineType::Wireless),
     ] {
-        assert_eq!([24, 25].map(|day| of(&view, &bulk, day)), [fresh, stale], "{bulk:?}");
+        assert_eq!([24, 25].map(|day| line_type_of(&view, &lists, day)), [fresh, stale], "{lists:?}");
     }
     view.registries.retain(|registry| registry.id != blocks);
-    assert_eq!(of(&view, &[], 21), LineType::Unknown);
+    assert_eq!(line_type_of(&view, &[], 21), LineType::Unknown);
 }

@@ -1,8 +1,9 @@
-//! Blocks against a model: whatever a plain sorted set says, the encoded block says too.
+//! Tests encoded blocks against a sorted set as the model. A block holds the numbers that differ only in their last 4
+//! digits, called the line.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dnc_core::block::{Block, BlockBuilder, BlockError, BlockId, BlockSetBuilder, TooManyBlocks};
+use dnc_core::block::{Block, BlockBuilder, BlockError, BlockId, BlockSetBuilder, TooManyBlocksError};
 use dnc_core::number::PhoneNumber;
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -15,18 +16,18 @@ fn block_of(lines: impl IntoIterator<Item = u16>) -> Block {
     builder.build()
 }
 
-/// Few lines, many lines, and counts around the turn from sparse to dense.
+/// Generates few lines, many lines, duplicates, and counts near the threshold between the sparse and dense encodings.
 fn lines() -> impl Strategy<Value = Vec<u16>> {
     let few = vec(0_u16..10_000, 0..50);
     let many = vec(0_u16..10_000, 0..4_000);
     let repeated = vec(0_u16..40, 0..1_300);
-    let turn = (600_u16..650, 1_u16..16, 0_u16..100)
+    let near_threshold = (600_u16..650, 1_u16..16, 0_u16..100)
         .prop_map(|(count, step, first)| (0..count).map(|n| (first + n * step) % 10_000).rev().collect());
-    prop_oneof![few, many, repeated, turn]
+    prop_oneof![few, many, repeated, near_threshold]
 }
 
 #[test]
-fn the_turn_from_sparse_to_dense_is_at_625_lines() {
+fn encoding_becomes_dense_at_625_lines() {
     let sparse = block_of(0..624);
     let dense = block_of(0..625);
     assert_eq!((sparse.as_bytes().len(), sparse.is_dense(), sparse.len()), (1_248, false, 624));
@@ -34,7 +35,7 @@ fn the_turn_from_sparse_to_dense_is_at_625_lines() {
 }
 
 #[test]
-fn an_empty_and_a_full_block_are_blocks() {
+fn empty_and_full_blocks_are_valid() {
     let empty = block_of([]);
     assert_eq!(empty, Block::default());
     assert!(empty.is_empty() && empty.as_bytes().is_empty() && !empty.contains(0));
@@ -45,12 +46,12 @@ fn an_empty_and_a_full_block_are_blocks() {
 }
 
 #[test]
-fn a_line_beyond_the_block_is_refused() {
+fn out_of_range_line_is_rejected() {
     assert_eq!(BlockBuilder::new().insert(10_000), Err(BlockError::Line));
 }
 
 #[test]
-fn bytes_that_are_not_canonical_are_refused() {
+fn non_canonical_bytes_are_rejected() {
     let pairs = |lines: &[u16]| lines.iter().flat_map(|line| line.to_le_bytes()).collect::<Vec<u8>>();
     let mut sparse_bits = [0_u8; 1_250];
     sparse_bits[..78].fill(0xff);
@@ -68,7 +69,7 @@ fn bytes_that_are_not_canonical_are_refused() {
     }
 }
 
-/// Replicas compare these sums across releases. If this test fails, the code is wrong, not the test.
+/// Replicas compare these checksums across releases. If this test fails, fix the code, not the test.
 #[test]
 fn checksums_are_frozen() {
     assert_eq!(block_of([100, 101]).checksum(BlockId(1_201_555)), 15_246_774_188_777_025_684);
@@ -77,21 +78,21 @@ fn checksums_are_frozen() {
 }
 
 #[test]
-fn blocks_beyond_the_limit_are_refused_and_the_rest_is_kept() {
+fn block_limit_rejects_only_new_blocks() {
     let number = |value| PhoneNumber::from_national(value, 1).unwrap();
     let mut builder = BlockSetBuilder::with_limit(2);
     builder.insert(number(2_015_550_100)).unwrap();
     builder.insert(number(2_015_560_100)).unwrap();
-    assert_eq!(builder.insert(number(2_015_570_100)), Err(TooManyBlocks { limit: 2 }));
+    assert_eq!(builder.insert(number(2_015_570_100)), Err(TooManyBlocksError { limit: 2 }));
     builder.insert(number(2_015_550_101)).unwrap();
-    assert_eq!(builder.len_blocks(), 2);
+    assert_eq!(builder.block_count(), 2);
     let blocks = builder.into_sorted();
     assert_eq!(blocks, [(BlockId(1_201_555), block_of([100, 101])), (BlockId(1_201_556), block_of([100]))]);
 }
 
 proptest! {
     #[test]
-    fn a_block_is_the_set_that_it_was_built_from(lines in lines()) {
+    fn block_matches_set_model(lines in lines()) {
         let model: BTreeSet<u16> = lines.iter().copied().collect();
         let block = block_of(lines);
         prop_assert_eq!(block.len(), model.len());
@@ -106,7 +107,7 @@ proptest! {
     }
 
     #[test]
-    fn the_difference_is_that_of_the_sets(newer in lines(), older in lines()) {
+    fn diff_matches_set_difference(newer in lines(), older in lines()) {
         let new_set: BTreeSet<u16> = newer.iter().copied().collect();
         let old_set: BTreeSet<u16> = older.iter().copied().collect();
         let (new, old) = (block_of(newer), block_of(older));
@@ -118,7 +119,7 @@ proptest! {
     }
 
     #[test]
-    fn whatever_bytes_are_accepted_are_canonical(
+    fn accepted_bytes_are_canonical(
         bytes in prop_oneof![vec(any::<u8>(), 0..20), vec(any::<u8>(), 1_245..1_255)],
     ) {
         if let Ok(block) = Block::from_bytes(&bytes) {
@@ -128,7 +129,7 @@ proptest! {
     }
 
     #[test]
-    fn a_block_survives_serialisation(lines in lines()) {
+    fn block_round_trips_through_serde(lines in lines()) {
         let block = block_of(lines);
         let json = serde_json::to_vec(&block).unwrap();
         prop_assert_eq!(&serde_json::from_slice::<Block>(&json).unwrap(), &block);
@@ -138,21 +139,21 @@ proptest! {
     }
 
     #[test]
-    fn a_set_of_blocks_holds_exactly_its_numbers(values in vec(12_015_540_000_u64..12_015_570_000, 0..3_000)) {
+    fn block_set_contains_exactly_the_inserted_numbers(values in vec(12_015_540_000_u64..12_015_570_000, 0..3_000)) {
         let mut builder = BlockSetBuilder::new();
         let mut model: BTreeMap<u64, BTreeSet<u16>> = BTreeMap::new();
         for &value in &values {
             builder.insert(PhoneNumber::from_u64(value).unwrap()).unwrap();
             model.entry(value / 10_000).or_default().insert((value % 10_000) as u16);
         }
-        prop_assert_eq!(builder.len_blocks(), model.len());
+        prop_assert_eq!(builder.block_count(), model.len());
         let blocks = builder.into_sorted();
         let expected: Vec<_> = model.into_iter().map(|(id, lines)| (BlockId(id), block_of(lines))).collect();
         prop_assert_eq!(blocks, expected);
     }
 
     #[test]
-    fn the_sum_of_checksums_does_not_depend_on_the_order(mut values in vec(12_015_540_000_u64..12_015_570_000, 1..200)) {
+    fn checksum_sum_is_order_independent(mut values in vec(12_015_540_000_u64..12_015_570_000, 1..200)) {
         let sum = |values: &[u64]| {
             let mut builder = BlockSetBuilder::new();
             for &value in values {

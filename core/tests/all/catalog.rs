@@ -1,37 +1,37 @@
-//! The catalog under random changes: what must hold after each of them, whoever proposes what in which order.
+//! Applies random sequences of changes to the catalog, and verifies its invariants after each one.
 //!
-//! Beside the catalog runs a plain model of what the shards store: which version wrote which block, and what is pruned.
-//! Whatever is kept must read the same after every change.
+//! A simple model of shard storage runs alongside, tracking which list version wrote each block and which blocks are
+//! pruned. The contents of every retained version must be unaffected by later changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dnc_core::catalog::{Catalog, Change, Decision, Founding, NewRegistry, NodeAddresses};
+use dnc_core::catalog::{BootstrapConfig, Catalog, Change, Decision, NewRegistry, NodeAddresses};
 use dnc_core::ids::{RegistryId, RequestId, TenantId, VersionId};
 use dnc_core::registry::{
     Claim, Content, Coverage, LoadReport, Outcome, RegistryKind, Settings, Source, SyncRecord, Trigger, VersionState,
 };
 use dnc_core::rule::{Pattern, Rule};
-use dnc_core::tenant::{AreaSet, Holds, Requires, Terms};
+use dnc_core::tenant::{AreaSet, ListTerms, RequiredCoverage, Subscriptions};
 use dnc_core::view::View;
 use jiff::civil::date;
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-/// Blocks of each registry in the model.
+/// The number of blocks per registry in the model.
 const BLOCKS: u8 = 3;
 
-/// What somebody does. Small numbers choose among what is there, and sometimes what is not.
+/// A random operation. The `u8` fields select an existing object, or occasionally a nonexistent one.
 #[derive(Clone, Debug)]
 enum Op {
     Register(u8),
     CreateRegistry { name: u8, kind: u8, owner: u8 },
     UpdateRegistry { registry: u8, edition: u8, keep: u8, enabled: bool },
     Retire(u8),
-    Begin { registry: u8, load: u8 },
+    StartVersion { registry: u8, load: u8 },
     Stage { registry: u8, version: u8, block: u8 },
     Seal { registry: u8, version: u8, numbers: u8 },
-    Activate { registry: u8, version: u8, honest: bool },
-    Summon { registry: u8, version: Option<u8> },
+    Activate { registry: u8, version: u8, from_current: bool },
+    Preload { registry: u8, version: Option<u8> },
     Discard { registry: u8, version: u8 },
     Prune(u8),
     Forget,
@@ -46,15 +46,15 @@ enum Op {
 
 fn op() -> impl Strategy<Value = Op> {
     let versions = prop_oneof![
-        6 => (0..4u8, any::<u8>()).prop_map(|(registry, load)| Op::Begin { registry, load }),
+        6 => (0..4u8, any::<u8>()).prop_map(|(registry, load)| Op::StartVersion { registry, load }),
         6 => (0..4u8, any::<u8>(), 0..BLOCKS)
             .prop_map(|(registry, version, block)| Op::Stage { registry, version, block }),
         8 => (0..4u8, any::<u8>(), 0..3u8)
             .prop_map(|(registry, version, numbers)| Op::Seal { registry, version, numbers }),
         8 => (0..4u8, any::<u8>(), prop::bool::weighted(0.8))
-            .prop_map(|(registry, version, honest)| Op::Activate { registry, version, honest }),
+            .prop_map(|(registry, version, from_current)| Op::Activate { registry, version, from_current }),
         2 => (0..4u8, proptest::option::of(any::<u8>()))
-            .prop_map(|(registry, version)| Op::Summon { registry, version }),
+            .prop_map(|(registry, version)| Op::Preload { registry, version }),
         2 => (0..4u8, any::<u8>()).prop_map(|(registry, version)| Op::Discard { registry, version }),
         3 => (0..4u8).prop_map(Op::Prune),
         3 => Just(Op::Forget),
@@ -78,24 +78,24 @@ fn op() -> impl Strategy<Value = Op> {
     prop_oneof![3 => versions, 2 => rest]
 }
 
-/// The catalog, and what the shards store.
-struct World {
+/// The catalog under test, with a model of shard storage.
+struct Harness {
     catalog: Catalog,
-    /// Which version wrote a block, and what.
+    /// The value that each version wrote to each block.
     store: BTreeMap<(RegistryId, VersionId, u8), u32>,
-    /// What each version holds, block by block.
+    /// The expected value of each block in each version.
     expected: BTreeMap<VersionId, BTreeMap<u8, u32>>,
-    /// What the last prune of a registry looked for, and found to be still there.
-    pruned: Option<(RegistryId, BTreeSet<VersionId>, BTreeSet<VersionId>)>,
-    /// The greatest ids ever given.
-    given: (u32, u64, u32),
+    /// The last prune's registry, the versions that it examined, and those of them that still have blocks.
+    last_prune: Option<(RegistryId, BTreeSet<VersionId>, BTreeSet<VersionId>)>,
+    /// The highest registry, version and tenant IDs ever assigned.
+    max_ids: (u32, u64, u32),
     writes: u32,
 }
 
-impl World {
-    fn founded() -> World {
+impl Harness {
+    fn bootstrapped() -> Harness {
         let mut catalog = Catalog::default();
-        catalog.apply(Change::Found(Founding {
+        catalog.apply(Change::Bootstrap(BootstrapConfig {
             cluster: 1,
             log_key: [0; 32],
             shards: 1,
@@ -105,20 +105,24 @@ impl World {
         for (name, kind) in [("a", RegistryKind::Federal), ("b", RegistryKind::State), ("c", RegistryKind::Internal)] {
             catalog.apply(Change::CreateRegistry(NewRegistry::named(name, kind)));
         }
-        let given = (catalog.next.registry, catalog.next.version, catalog.next.tenant);
-        World { catalog, store: BTreeMap::new(), expected: BTreeMap::new(), pruned: None, given, writes: 0 }
+        let max_ids = (catalog.next.registry, catalog.next.version, catalog.next.tenant);
+        Harness { catalog, store: BTreeMap::new(), expected: BTreeMap::new(), last_prune: None, max_ids, writes: 0 }
     }
 
-    /// A registry's number: one that is there, mostly.
-    fn registry(&self, at: u8) -> RegistryId {
-        RegistryId(u32::from(at) + 1)
+    /// Maps a selector to a registry ID, which usually exists.
+    fn registry(&self, selector: u8) -> RegistryId {
+        RegistryId(u32::from(selector) + 1)
     }
 
-    /// One of a registry's versions; of another registry, sometimes.
-    fn version(&self, registry: RegistryId, at: u8) -> VersionId {
+    /// Maps a selector to one of the registry's versions, or occasionally to an arbitrary ID.
+    fn version(&self, registry: RegistryId, selector: u8) -> VersionId {
         let own = self.catalog.registries.get(&registry).map(|r| r.versions.keys().copied().collect::<Vec<_>>());
         let own = own.unwrap_or_default();
-        if own.is_empty() || at > 250 { VersionId(u64::from(at)) } else { own[usize::from(at) % own.len()] }
+        if own.is_empty() || selector > 250 {
+            VersionId(u64::from(selector))
+        } else {
+            own[usize::from(selector) % own.len()]
+        }
     }
 
     fn change(&self, op: &Op) -> Option<Change> {
@@ -128,7 +132,7 @@ impl World {
                 incarnation: node.into(),
                 addresses: NodeAddresses { service: "s".into(), raft: "r".into() },
                 zone: String::new(),
-                runs: Default::default(),
+                release: Default::default(),
             },
             Op::CreateRegistry { name, kind, owner } => Change::CreateRegistry(NewRegistry {
                 owner: (owner > 0).then_some(TenantId(owner.into())),
@@ -139,33 +143,37 @@ impl World {
             }),
             Op::UpdateRegistry { registry, edition, keep, enabled } => {
                 let registry = self.registry(registry);
-                let now = catalog.registries.get(&registry).map_or(0, |r| r.edition);
+                let current_edition = catalog.registries.get(&registry).map_or(0, |r| r.edition);
                 let settings = Settings { keep_versions: keep, enabled, ..Settings::default() };
-                Change::UpdateRegistry { registry, edition: now.saturating_sub(u64::from(edition / 2)), settings }
+                Change::UpdateRegistry {
+                    registry,
+                    edition: current_edition.saturating_sub(u64::from(edition / 2)),
+                    settings,
+                }
             }
             Op::Retire(registry) => Change::RetireRegistry { registry: self.registry(registry) },
-            Op::Begin { registry, load } => {
+            Op::StartVersion { registry, load } => {
                 Change::BeginVersion { registry: self.registry(registry), load: load.into(), now_ms: 1 }
             }
             Op::Seal { registry, version, numbers } => {
                 let registry = self.registry(registry);
                 Change::SealVersion { registry, version: self.version(registry, version), content: content(numbers) }
             }
-            Op::Activate { registry, version, honest } => {
+            Op::Activate { registry, version, from_current } => {
                 let registry = self.registry(registry);
-                let from = if honest { catalog.active(registry) } else { Some(VersionId(2)) };
+                let from = if from_current { catalog.active(registry) } else { Some(VersionId(2)) };
                 Change::Activate { registry, version: self.version(registry, version), from, now_ms: 2 }
             }
-            Op::Summon { registry, version } => {
+            Op::Preload { registry, version } => {
                 let registry = self.registry(registry);
-                Change::Summon { registry, version: version.map(|version| self.version(registry, version)) }
+                Change::Preload { registry, version: version.map(|version| self.version(registry, version)) }
             }
             Op::Discard { registry, version } => {
                 let registry = self.registry(registry);
                 Change::Discard { registry, version: self.version(registry, version) }
             }
             Op::Forget => {
-                let (registry, versions, holding) = self.pruned.clone()?;
+                let (registry, versions, holding) = self.last_prune.clone()?;
                 Change::Forget { registry, versions, holding }
             }
             Op::CreateTenant { name, terms } => Change::CreateTenant {
@@ -174,10 +182,10 @@ impl World {
             },
             Op::UpdateTenant { tenant, edition, terms } => {
                 let tenant = TenantId(u32::from(tenant));
-                let now = catalog.tenants.get(&tenant).map_or(0, |t| t.edition);
+                let current_edition = catalog.tenants.get(&tenant).map_or(0, |t| t.edition);
                 Change::UpdateTenant {
                     tenant,
-                    edition: now.saturating_sub(u64::from(edition / 2)),
+                    edition: current_edition.saturating_sub(u64::from(edition / 2)),
                     terms: self::terms(terms),
                 }
             }
@@ -222,7 +230,7 @@ impl World {
         })
     }
 
-    /// Does it, and looks at what must hold.
+    /// Applies `op` and verifies the invariants.
     fn run(&mut self, op: &Op) {
         match *op {
             Op::Stage { registry, version, block } => self.stage(self.registry(registry), version, block),
@@ -233,37 +241,40 @@ impl World {
                 }
             }
         }
-        self.check();
+        self.check_invariants();
     }
 
     fn propose(&mut self, change: &Change) {
         let before = self.catalog.clone();
         let decision = self.catalog.apply(change.clone());
         let after = &self.catalog;
-        // A refusal, or a change that says what is the case, leaves everything as it was; any other is one revision.
+        // A rejected or no-op change leaves the catalog untouched. Any other change increments the revision by 1.
         if matches!(decision, Decision::Refused(_)) || after.revision == before.revision {
             assert_eq!(after, &before, "{change:?} {decision:?}");
         } else {
             assert_eq!(after.revision, before.revision + 1);
         }
         assert!(after.view_revision == before.view_revision || after.view_revision == after.revision);
-        // What can change a verdict makes a new view.
-        let (old, new) = (View::of(&before), View::of(after));
+        // Any change that can affect a verdict must advance the view revision.
+        let (old, new) = (View::from_catalog(&before), View::from_catalog(after));
         if (&old.registries, &old.tenants, &old.rules) != (&new.registries, &new.tenants, &new.rules) {
             assert_eq!(after.view_revision, after.revision, "{change:?}");
         }
-        // The same again has no effect, and is answered alike or refused.
-        let mut again = after.clone();
-        let repeated = again.apply(change.clone());
-        assert_eq!(&again, after, "{change:?} {repeated:?}");
-        if !matches!(repeated, Decision::Refused(_)) {
-            assert_eq!(repeated, decision, "{change:?}");
+        // Changes are idempotent: a retry has no effect, and either returns the same decision or is rejected.
+        let mut retried = after.clone();
+        let retry_decision = retried.apply(change.clone());
+        assert_eq!(&retried, after, "{change:?} {retry_decision:?}");
+        if !matches!(retry_decision, Decision::Refused(_)) {
+            assert_eq!(retry_decision, decision, "{change:?}");
         }
         match (change, &decision) {
             (Change::Activate { registry, version, .. }, Decision::Done { .. }) => {
-                let known = &before.registries[registry].versions[version];
-                assert!(matches!(known.state, VersionState::Sealed(_)), "{known:?} became active");
-                assert!(before.registries[registry].kept().contains(version), "{known:?} was not kept");
+                let entry = &before.registries[registry].versions[version];
+                assert!(matches!(entry.state, VersionState::Sealed(_)), "{entry:?} became active");
+                assert!(
+                    before.registries[registry].retained_versions().contains(version),
+                    "{entry:?} was not retained"
+                );
             }
             (Change::BeginVersion { registry, .. }, Decision::Version { id, parent, .. })
                 if !before.registries[registry].versions.contains_key(id) =>
@@ -278,86 +289,86 @@ impl World {
 
     fn stage(&mut self, registry: RegistryId, version: u8, block: u8) {
         let version = self.version(registry, version);
-        let known = self.catalog.registries.get(&registry).and_then(|r| r.versions.get(&version));
-        if known.is_some_and(|known| known.state == VersionState::Staging) {
+        let entry = self.catalog.registries.get(&registry).and_then(|r| r.versions.get(&version));
+        if entry.is_some_and(|entry| entry.state == VersionState::Staging) {
             self.writes += 1;
             self.store.insert((registry, version, block), self.writes);
             self.expected.entry(version).or_default().insert(block, self.writes);
         }
     }
 
-    /// What a shard does: a block stays if some kept version reads it.
+    /// Prunes as a shard does: keeps a block only if a retained version reads it.
     fn prune(&mut self, registry: RegistryId) {
-        let Some(known) = self.catalog.registries.get(&registry) else { return };
+        let Some(entry) = self.catalog.registries.get(&registry) else { return };
         let mut needed = BTreeSet::new();
-        for id in known.kept() {
+        for id in entry.retained_versions() {
             for block in 0..BLOCKS {
-                needed.extend(self.holder(registry, id, block));
+                needed.extend(self.resolve_block(registry, id, block));
             }
         }
         self.store.retain(|key, _| key.0 != registry || needed.contains(key));
-        let discarded = known.versions.values().filter(|v| v.state == VersionState::Discarded).map(|v| v.id);
-        let ancestors = known.versions.values().flat_map(|v| v.ancestry.iter().copied());
-        let looked: BTreeSet<VersionId> = discarded.chain(ancestors).collect();
+        let discarded = entry.versions.values().filter(|v| v.state == VersionState::Discarded).map(|v| v.id);
+        let ancestors = entry.versions.values().flat_map(|v| v.ancestry.iter().copied());
+        let examined: BTreeSet<VersionId> = discarded.chain(ancestors).collect();
         let holding = self.store.keys().filter(|key| key.0 == registry).map(|key| key.1);
-        let holding = holding.filter(|id| looked.contains(id)).collect();
-        self.pruned = Some((registry, looked, holding));
+        let holding = holding.filter(|id| examined.contains(id)).collect();
+        self.last_prune = Some((registry, examined, holding));
     }
 
-    /// The version that a version's block is found in.
-    fn holder(&self, registry: RegistryId, id: VersionId, block: u8) -> Option<(RegistryId, VersionId, u8)> {
+    /// Returns the storage key that version `id` reads `block` from, which may belong to an ancestor.
+    fn resolve_block(&self, registry: RegistryId, id: VersionId, block: u8) -> Option<(RegistryId, VersionId, u8)> {
         let version = self.catalog.registries.get(&registry)?.versions.get(&id)?;
-        let line = version.line().into_iter().map(|id| (registry, id, block));
-        line.into_iter().find(|key| self.store.contains_key(key))
+        let lineage = version.lineage().into_iter().map(|id| (registry, id, block));
+        lineage.into_iter().find(|key| self.store.contains_key(key))
     }
 
     fn check_ids(&mut self, before: &Catalog) {
         let catalog = &self.catalog;
         for id in catalog.registries.keys().filter(|id| !before.registries.contains_key(id)) {
-            assert!(id.0 > self.given.0, "registry {id} is given twice");
-            self.given.0 = id.0;
+            assert!(id.0 > self.max_ids.0, "registry ID {id} was reused");
+            self.max_ids.0 = id.0;
         }
         let versions = |catalog: &Catalog| -> BTreeSet<VersionId> {
             catalog.registries.values().flat_map(|registry| registry.versions.keys().copied()).collect()
         };
         for id in versions(catalog).difference(&versions(before)) {
-            assert!(id.0 > self.given.1, "version {id} is given twice");
-            self.given.1 = id.0;
+            assert!(id.0 > self.max_ids.1, "version ID {id} was reused");
+            self.max_ids.1 = id.0;
         }
         for id in catalog.tenants.keys().filter(|id| !before.tenants.contains_key(id)) {
-            assert!(id.0 > self.given.2, "tenant {id} is given twice");
-            self.given.2 = id.0;
+            assert!(id.0 > self.max_ids.2, "tenant ID {id} was reused");
+            self.max_ids.2 = id.0;
         }
         assert!(before.registries.keys().all(|id| catalog.registries.contains_key(id)));
         assert!(before.tenants.keys().all(|id| catalog.tenants.contains_key(id)));
     }
 
-    fn check(&self) {
+    fn check_invariants(&self) {
         let catalog = &self.catalog;
         let names: BTreeSet<&str> = catalog.registries.values().map(|r| r.name.as_str()).collect();
         assert_eq!(names.len(), catalog.registries.len(), "names of registries are unique");
         let names: BTreeSet<&str> = catalog.tenants.values().map(|t| t.name.as_str()).collect();
         assert_eq!(names.len(), catalog.tenants.len(), "names of tenants are unique");
         for registry in catalog.registries.values() {
-            let kept = registry.kept();
-            let answering = registry.active.into_iter().chain(registry.previous);
+            let retained = registry.retained_versions();
+            let serving = registry.active.into_iter().chain(registry.previous);
             let staging = registry.versions.values().filter(|v| v.state == VersionState::Staging);
             let parents = staging.filter_map(|v| v.parent());
-            for id in answering.clone().chain(parents) {
-                assert!(kept.contains(&id), "{id} is needed and not kept");
+            for id in serving.clone().chain(parents) {
+                assert!(retained.contains(&id), "{id} is needed but not retained");
             }
-            for id in answering.chain(registry.summoned) {
-                let known = &registry.versions[&id];
-                assert!(known.content().is_some(), "{known:?} answers checks, or is to");
+            for id in serving.chain(registry.preloading) {
+                let entry = &registry.versions[&id];
+                assert!(entry.content().is_some(), "{entry:?} is serving or preloading but has no content");
             }
             for version in registry.versions.values().filter(|v| v.content().is_some()) {
-                assert!(kept.contains(&version.id), "{version:?} can become active and is not kept");
+                assert!(retained.contains(&version.id), "{version:?} can become active but is not retained");
             }
-            for id in kept.iter().filter(|id| registry.versions.contains_key(id)) {
-                let read: BTreeMap<u8, u32> = (0..BLOCKS)
-                    .filter_map(|block| Some((block, self.store[&self.holder(registry.id, *id, block)?])))
+            for id in retained.iter().filter(|id| registry.versions.contains_key(id)) {
+                let actual: BTreeMap<u8, u32> = (0..BLOCKS)
+                    .filter_map(|block| Some((block, self.store[&self.resolve_block(registry.id, *id, block)?])))
                     .collect();
-                assert_eq!(read, self.expected[id], "version {id} reads otherwise than it was written");
+                assert_eq!(actual, self.expected[id], "version {id} differs from what was written");
             }
         }
         for tenant in catalog.tenants.values() {
@@ -387,13 +398,16 @@ fn content(numbers: u8) -> Content {
     }
 }
 
-fn terms(which: u8) -> Terms {
+fn terms(selector: u8) -> ListTerms {
     let registry = |id: u32| BTreeMap::from([(RegistryId(id), AreaSet::All)]);
-    match which {
-        0 => Terms::everything(),
-        1 => Terms::default(),
-        2 => Terms { holds: Holds::These(registry(4)), ..Terms::default() },
-        n => Terms { requires: Requires { federal: true, registries: registry(n.into()) }, ..Terms::default() },
+    match selector {
+        0 => ListTerms::everything(),
+        1 => ListTerms::default(),
+        2 => ListTerms { subscriptions: Subscriptions::These(registry(4)), ..ListTerms::default() },
+        n => ListTerms {
+            requires: RequiredCoverage { federal: true, registries: registry(n.into()) },
+            ..ListTerms::default()
+        },
     }
 }
 
@@ -401,10 +415,10 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 512, ..ProptestConfig::default() })]
 
     #[test]
-    fn whatever_is_proposed_the_catalog_stays_whole(ops in vec(op(), 1..120)) {
-        let mut world = World::founded();
+    fn random_changes_preserve_invariants(ops in vec(op(), 1..120)) {
+        let mut harness = Harness::bootstrapped();
         for op in &ops {
-            world.run(op);
+            harness.run(op);
         }
     }
 }

@@ -1,15 +1,18 @@
-//! What a registry covered, or has to, it goes on owing: whatever people ordinarily do, a number is CLEAR only while every list that
-//! speaks for it does so.
+//! Tests that a registry must keep covering the area codes that it once covered or is required to cover, unless they
+//! are waived. After any ordinary administrative action, a number is CLEAR only if every such registry has a current
+//! list for it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_core::area::Area;
-use dnc_core::catalog::{Catalog, Change, Decision, Founding, NewRegistry};
+use dnc_core::catalog::{BootstrapConfig, Catalog, Change, Decision, NewRegistry};
 use dnc_core::ids::{RegistryId, VersionId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::registry::{Content, Coverage, Extent, LoadReport, RegistryKind, Settings, Source, VersionState, Waiver};
-use dnc_core::tenant::{AreaSet, DEFAULT_TENANT_ID, Requires, Terms};
-use dnc_core::verdict::{CallScope, Cause, Fault, Findings, Judgement, Now, Verdict, judge};
+use dnc_core::registry::{
+    Content, Coverage, CoverageUnion, LoadReport, RegistryKind, Settings, Source, VersionState, Waiver,
+};
+use dnc_core::tenant::{AreaSet, DEFAULT_TENANT_ID, ListTerms, RequiredCoverage};
+use dnc_core::verdict::{CallScope, Cause, CheckTime, Evaluation, Findings, ListFault, Verdict, evaluate};
 use dnc_core::view::View;
 use jiff::civil::{Date, date};
 use proptest::collection::vec;
@@ -18,17 +21,17 @@ use proptest::sample::subsequence;
 
 const TODAY: Date = date(2027, 3, 31);
 const FRESH: Date = date(2027, 3, 20);
-const OLD: Date = date(2027, 2, 20);
+const EXPIRED: Date = date(2027, 2, 20);
 const NOT_COVERED: Verdict = Verdict::Unknown(Cause::NotCovered);
 const STALE: Verdict = Verdict::Unknown(Cause::Stale);
 
-/// A catalog, and somebody who works with it.
-struct Desk {
+/// A catalog with helpers for administrative actions.
+struct Fixture {
     catalog: Catalog,
     loads: u128,
-    /// Areas in which lists have numbers, whatever they cover.
-    held: BTreeMap<Area, u64>,
-    /// Areas without a number, of which nobody said that this is right.
+    /// The count of numbers per area code in the next loaded list, regardless of its declared coverage.
+    numbers_by_area: BTreeMap<Area, u64>,
+    /// Area codes that are empty in the next loaded list, without an operator's confirmation that this is expected.
     unconfirmed: BTreeSet<Area>,
 }
 
@@ -44,25 +47,35 @@ fn source(list_date: Date, file: u128) -> Source {
     Source { list_date, file: file.to_string(), sha256: [0; 32], numbers: 1, changed: None }
 }
 
-fn ask(view: &View, number: &str) -> Judgement {
+fn evaluate_unlisted(view: &View, number: &str) -> Evaluation {
     let number = PhoneNumber::parse(number).unwrap();
-    judge(number, &Findings::default(), view, &CallScope::tenant(DEFAULT_TENANT_ID), Now { today: TODAY, ms: 1 })
+    evaluate(
+        number,
+        &Findings::default(),
+        view,
+        &CallScope::tenant(DEFAULT_TENANT_ID),
+        CheckTime { today: TODAY, ms: 1 },
+    )
 }
 
-impl Desk {
-    /// With a federal list of the United States, which covers all of it.
-    fn new() -> Desk {
-        let mut desk =
-            Desk { catalog: Catalog::default(), loads: 0, held: BTreeMap::new(), unconfirmed: BTreeSet::new() };
-        let founding = Founding { cluster: 1, log_key: [0; 32], shards: 1, replication: 1, initial_nodes: 1 };
-        desk.make(Change::Found(founding));
-        desk.make(Change::CreateTenant { name: "default".into(), terms: Terms::everything() });
-        desk.create("federal", RegistryKind::Federal, "US");
-        desk.load("federal", &[], FRESH);
-        desk
+impl Fixture {
+    /// Creates a catalog with a federal list that covers the whole United States.
+    fn new() -> Fixture {
+        let mut fixture = Fixture {
+            catalog: Catalog::default(),
+            loads: 0,
+            numbers_by_area: BTreeMap::new(),
+            unconfirmed: BTreeSet::new(),
+        };
+        let config = BootstrapConfig { cluster: 1, log_key: [0; 32], shards: 1, replication: 1, initial_nodes: 1 };
+        fixture.apply(Change::Bootstrap(config));
+        fixture.apply(Change::CreateTenant { name: "default".into(), terms: ListTerms::everything() });
+        fixture.create("federal", RegistryKind::Federal, "US");
+        fixture.load("federal", &[], FRESH);
+        fixture
     }
 
-    fn make(&mut self, change: Change) -> Decision {
+    fn apply(&mut self, change: Change) -> Decision {
         let decision = self.catalog.apply(change);
         assert!(!matches!(decision, Decision::Refused(_)), "{decision:?}");
         decision
@@ -70,20 +83,21 @@ impl Desk {
 
     fn create(&mut self, name: &str, kind: RegistryKind, jurisdiction: &str) {
         let settings = Settings { jurisdiction: jurisdiction.into(), ..Settings::default() };
-        self.make(Change::CreateRegistry(NewRegistry { settings, ..NewRegistry::named(name, kind) }));
+        self.apply(Change::CreateRegistry(NewRegistry { settings, ..NewRegistry::named(name, kind) }));
     }
 
     fn id(&self, name: &str) -> RegistryId {
         self.catalog.registry_named(name).unwrap().id
     }
 
-    /// Loads a list of these areas over what is there; of everything, if none is named.
+    /// Loads and activates a list for `codes`, merged with the existing coverage. Empty `codes` means that it covers
+    /// everything.
     fn load(&mut self, name: &str, codes: &[&str], list_date: Date) -> VersionId {
         self.loads += 1;
         let (registry, load) = (self.id(name), self.loads);
-        let Decision::Version { id: version, .. } = self.make(Change::BeginVersion { registry, load, now_ms: 5 })
+        let Decision::Version { id: version, .. } = self.apply(Change::BeginVersion { registry, load, now_ms: 5 })
         else {
-            panic!("not begun");
+            panic!("expected a new version");
         };
         let loaded = match codes {
             [] => Coverage::Everywhere(source(list_date, load)),
@@ -91,15 +105,15 @@ impl Desk {
         };
         let before = self.catalog.registries[&registry].active_version().map(|(_, content)| &content.coverage);
         let content = Content {
-            coverage: Coverage::over(before, loaded),
+            coverage: Coverage::merge(before, loaded),
             numbers: 1,
-            by_area: self.held.clone(),
+            by_area: self.numbers_by_area.clone(),
             checksum: 0,
             additions: Default::default(),
             unconfirmed: self.unconfirmed.clone(),
             report: LoadReport::default(),
         };
-        self.make(Change::SealVersion { registry, version, content });
+        self.apply(Change::SealVersion { registry, version, content });
         self.activate(name, version);
         version
     }
@@ -107,46 +121,46 @@ impl Desk {
     fn activate(&mut self, name: &str, version: VersionId) {
         let registry = self.id(name);
         let from = self.catalog.active(registry);
-        self.make(Change::Activate { registry, version, from, now_ms: 6 });
+        self.apply(Change::Activate { registry, version, from, now_ms: 6 });
     }
 
-    fn set(&mut self, name: &str, change: impl FnOnce(&mut Settings)) {
+    fn update_settings(&mut self, name: &str, change: impl FnOnce(&mut Settings)) {
         let registry = self.id(name);
-        let known = &self.catalog.registries[&registry];
-        let (edition, mut settings) = (known.edition, known.settings.clone());
+        let current = &self.catalog.registries[&registry];
+        let (edition, mut settings) = (current.edition, current.settings.clone());
         change(&mut settings);
-        self.make(Change::UpdateRegistry { registry, edition, settings });
+        self.apply(Change::UpdateRegistry { registry, edition, settings });
     }
 
     fn waive(&mut self, name: &str, areas: AreaSet) {
         let waiver = Waiver { areas, except: BTreeSet::new(), because: "no calls there".into() };
-        self.set(name, |settings| settings.waivers.push(waiver));
+        self.update_settings(name, |settings| settings.waivers.push(waiver));
     }
 
     fn retire(&mut self, name: &str) {
         let registry = self.id(name);
-        self.make(Change::RetireRegistry { registry });
+        self.apply(Change::RetireRegistry { registry });
     }
 
-    fn require(&mut self, federal: bool) {
-        let requires = Requires { federal, ..Requires::default() };
-        let edition = self.catalog.tenants.get(&DEFAULT_TENANT_ID).expect("founded").edition;
-        let terms = Terms { requires, ..Terms::everything() };
-        self.make(Change::UpdateTenant { tenant: DEFAULT_TENANT_ID, edition, terms });
+    fn require_federal(&mut self, federal: bool) {
+        let requires = RequiredCoverage { federal, ..RequiredCoverage::default() };
+        let edition = self.catalog.tenants.get(&DEFAULT_TENANT_ID).expect("the default tenant should exist").edition;
+        let terms = ListTerms { requires, ..ListTerms::everything() };
+        self.apply(Change::UpdateTenant { tenant: DEFAULT_TENANT_ID, edition, terms });
     }
 
-    /// What a number is judged that nothing lists.
-    fn ask(&self, number: &str) -> Judgement {
-        ask(&View::of(&self.catalog), number)
+    /// Evaluates a number that is not on any list.
+    fn check(&self, number: &str) -> Evaluation {
+        evaluate_unlisted(&View::from_catalog(&self.catalog), number)
     }
 
     fn verdict(&self, number: &str) -> Verdict {
-        self.ask(number).verdict
+        self.check(number).verdict
     }
 
-    /// What is missing for a number, each with its registry.
-    fn missing(&self, number: &str) -> Vec<(String, Fault)> {
-        let missing = self.ask(number).missing;
+    /// Returns the name and fault of each registry that lacks a usable list for the number.
+    fn missing(&self, number: &str) -> Vec<(String, ListFault)> {
+        let missing = self.check(number).missing;
         missing.into_iter().map(|missing| (missing.registry.unwrap_or_default(), missing.fault)).collect()
     }
 }
@@ -158,183 +172,185 @@ const VANCOUVER: &str = "604-555-0142";
 const LONDON: &str = "+44 20 7946 0958";
 
 #[test]
-fn a_list_speaks_for_its_country_alone_whatever_was_loaded() {
-    let mut desk = Desk::new();
-    assert_eq!(desk.verdict(NEW_JERSEY), Verdict::Clear);
+fn federal_list_covers_only_its_country() {
+    let mut fixture = Fixture::new();
+    assert_eq!(fixture.verdict(NEW_JERSEY), Verdict::Clear);
     for abroad in [VANCOUVER, LONDON, "876-555-0142", "+33 1 23 45 67 89"] {
-        assert_eq!(desk.verdict(abroad), NOT_COVERED, "{abroad}");
-        assert_eq!(desk.missing(abroad), [(String::new(), Fault::NoRegistry)], "{abroad}");
+        assert_eq!(fixture.verdict(abroad), NOT_COVERED, "{abroad}");
+        assert_eq!(fixture.missing(abroad), [(String::new(), ListFault::NoRegistry)], "{abroad}");
     }
-    // Nor if somebody says that it covers them.
-    desk.load("federal", &["201", "604", "+44"], FRESH);
-    assert_eq!((desk.verdict(VANCOUVER), desk.verdict(LONDON)), (NOT_COVERED, NOT_COVERED));
-    desk.create("dncl", RegistryKind::Federal, "CA");
-    assert_eq!(desk.missing(VANCOUVER), [("dncl".into(), Fault::NeverLoaded)]);
-    desk.load("dncl", &[], FRESH);
-    assert_eq!((desk.verdict(VANCOUVER), desk.verdict(NEW_JERSEY)), (Verdict::Clear, Verdict::Clear));
+    // Declaring coverage of foreign area codes makes no difference.
+    fixture.load("federal", &["201", "604", "+44"], FRESH);
+    assert_eq!((fixture.verdict(VANCOUVER), fixture.verdict(LONDON)), (NOT_COVERED, NOT_COVERED));
+    fixture.create("dncl", RegistryKind::Federal, "CA");
+    assert_eq!(fixture.missing(VANCOUVER), [("dncl".into(), ListFault::NeverLoaded)]);
+    fixture.load("dncl", &[], FRESH);
+    assert_eq!((fixture.verdict(VANCOUVER), fixture.verdict(NEW_JERSEY)), (Verdict::Clear, Verdict::Clear));
 }
 
 #[test]
-fn a_list_of_everything_does_not_speak_where_it_has_no_number_and_nobody_said_that_this_is_right() {
-    let mut desk = Desk::new();
-    desk.unconfirmed = areas(&["214"]);
-    desk.load("federal", &[], FRESH);
-    assert_eq!((desk.verdict(NEW_JERSEY), desk.verdict(DALLAS)), (Verdict::Clear, NOT_COVERED));
-    assert_eq!(desk.missing(DALLAS).first().map(|(name, _)| name.as_str()), Some("federal"));
-    desk.unconfirmed.clear();
-    desk.load("federal", &[], FRESH);
-    assert_eq!(desk.verdict(DALLAS), Verdict::Clear);
+fn full_list_does_not_cover_unconfirmed_empty_areas() {
+    let mut fixture = Fixture::new();
+    fixture.unconfirmed = areas(&["214"]);
+    fixture.load("federal", &[], FRESH);
+    assert_eq!((fixture.verdict(NEW_JERSEY), fixture.verdict(DALLAS)), (Verdict::Clear, NOT_COVERED));
+    assert_eq!(fixture.missing(DALLAS).first().map(|(name, _)| name.as_str()), Some("federal"));
+    fixture.unconfirmed.clear();
+    fixture.load("federal", &[], FRESH);
+    assert_eq!(fixture.verdict(DALLAS), Verdict::Clear);
 }
 
 #[test]
-fn a_federal_list_of_no_known_country_proves_nothing_and_the_answer_says_so() {
-    let mut desk = Desk::new();
-    desk.set("federal", |settings| settings.jurisdiction = "Atlantis".into());
-    assert_eq!(desk.missing(NEW_JERSEY), [("federal".into(), Fault::NoPlace)]);
+fn federal_list_with_unknown_jurisdiction_is_reported_missing() {
+    let mut fixture = Fixture::new();
+    fixture.update_settings("federal", |settings| settings.jurisdiction = "Atlantis".into());
+    assert_eq!(fixture.missing(NEW_JERSEY), [("federal".into(), ListFault::NoJurisdiction)]);
 }
 
 #[test]
-fn what_a_rollback_takes_away_is_missing_until_it_is_waived() {
-    let mut desk = Desk::new();
-    desk.create("partners", RegistryKind::Partner, "");
-    let first = desk.load("partners", &["201"], OLD);
-    desk.load("partners", &["214"], OLD);
-    // Nobody minds how old such a list is.
-    assert_eq!(desk.verdict(DALLAS), Verdict::Clear);
-    desk.activate("partners", first);
-    assert_eq!((desk.verdict(DALLAS), desk.verdict(NEW_JERSEY)), (NOT_COVERED, Verdict::Clear));
-    assert_eq!(desk.missing(DALLAS), [("partners".into(), Fault::NotCovered)]);
-    // Also when the version that had it is given up and forgotten.
-    let id = desk.id("partners");
+fn coverage_lost_by_rollback_is_missing_until_waived() {
+    let mut fixture = Fixture::new();
+    fixture.create("partners", RegistryKind::Partner, "");
+    let first = fixture.load("partners", &["201"], EXPIRED);
+    fixture.load("partners", &["214"], EXPIRED);
+    // Partner lists do not expire.
+    assert_eq!(fixture.verdict(DALLAS), Verdict::Clear);
+    fixture.activate("partners", first);
+    assert_eq!((fixture.verdict(DALLAS), fixture.verdict(NEW_JERSEY)), (NOT_COVERED, Verdict::Clear));
+    assert_eq!(fixture.missing(DALLAS), [("partners".into(), ListFault::NotCovered)]);
+    // The area code remains required after the version that covered it is discarded.
+    let id = fixture.id("partners");
     for _ in 0..4 {
-        desk.load("partners", &["201"], OLD);
+        fixture.load("partners", &["201"], EXPIRED);
     }
-    let kept =
-        desk.catalog.registries[&id].versions.values().filter(|version| version.state != VersionState::Discarded);
-    assert!(kept.filter_map(|version| version.content()).all(|content| content.coverage.areas() == Some(1)));
-    assert_eq!(desk.verdict(DALLAS), NOT_COVERED);
-    desk.waive("partners", AreaSet::These(areas(&["214", "512"])));
-    assert_eq!(desk.verdict(DALLAS), Verdict::Clear);
+    let retained =
+        fixture.catalog.registries[&id].versions.values().filter(|version| version.state != VersionState::Discarded);
+    assert!(retained.filter_map(|version| version.content()).all(|content| content.coverage.area_count() == Some(1)));
+    assert_eq!(fixture.verdict(DALLAS), NOT_COVERED);
+    fixture.waive("partners", AreaSet::These(areas(&["214", "512"])));
+    assert_eq!(fixture.verdict(DALLAS), Verdict::Clear);
 }
 
 #[test]
-fn a_disabled_registry_owes_what_it_covered_and_a_retired_one_nothing() {
-    let mut desk = Desk::new();
-    desk.create("litigators", RegistryKind::Litigation, "");
-    assert_eq!(desk.verdict(AUSTIN), Verdict::Clear);
-    desk.load("litigators", &[], FRESH);
-    desk.set("litigators", |settings| settings.enabled = false);
-    assert_eq!(desk.missing(AUSTIN), [("litigators".into(), Fault::Disabled)]);
-    desk.retire("litigators");
-    assert_eq!(desk.verdict(AUSTIN), Verdict::Clear);
+fn disabled_registry_is_required_until_retired() {
+    let mut fixture = Fixture::new();
+    fixture.create("litigators", RegistryKind::Litigation, "");
+    assert_eq!(fixture.verdict(AUSTIN), Verdict::Clear);
+    fixture.load("litigators", &[], FRESH);
+    fixture.update_settings("litigators", |settings| settings.enabled = false);
+    assert_eq!(fixture.missing(AUSTIN), [("litigators".into(), ListFault::Disabled)]);
+    fixture.retire("litigators");
+    assert_eq!(fixture.verdict(AUSTIN), Verdict::Clear);
 }
 
 #[test]
-fn numbers_of_elsewhere_on_a_list_are_not_forgotten_when_it_is_disabled() {
-    let mut desk = Desk::new();
-    desk.create("dncl", RegistryKind::Federal, "CA");
-    desk.load("dncl", &[], FRESH);
-    // Somebody from New Jersey lives in Texas, and somebody in Canada sues.
-    desk.create("tx", RegistryKind::State, "TX");
-    desk.held = BTreeMap::from([(area("201"), 1)]);
-    desk.load("tx", &[], FRESH);
-    desk.create("litigators", RegistryKind::Litigation, "US");
-    desk.load("litigators", &[], FRESH);
-    assert_eq!((desk.verdict(NEW_JERSEY), desk.verdict(VANCOUVER)), (Verdict::Clear, Verdict::Clear));
-    desk.set("tx", |settings| settings.enabled = false);
-    assert_eq!(desk.missing(NEW_JERSEY), [("tx".into(), Fault::Disabled)]);
-    desk.set("litigators", |settings| settings.enabled = false);
-    assert_eq!(desk.missing(VANCOUVER), [("litigators".into(), Fault::Disabled)]);
-    desk.waive("tx", AreaSet::These(areas(&["201"])));
-    desk.retire("litigators");
-    assert_eq!((desk.verdict(NEW_JERSEY), desk.verdict(VANCOUVER)), (Verdict::Clear, Verdict::Clear));
+fn disabled_registry_is_required_for_numbers_outside_its_jurisdiction() {
+    let mut fixture = Fixture::new();
+    fixture.create("dncl", RegistryKind::Federal, "CA");
+    fixture.load("dncl", &[], FRESH);
+    // A Texas resident has a New Jersey number, and a litigator may have a Canadian one.
+    fixture.create("tx", RegistryKind::State, "TX");
+    fixture.numbers_by_area = BTreeMap::from([(area("201"), 1)]);
+    fixture.load("tx", &[], FRESH);
+    fixture.create("litigators", RegistryKind::Litigation, "US");
+    fixture.load("litigators", &[], FRESH);
+    assert_eq!((fixture.verdict(NEW_JERSEY), fixture.verdict(VANCOUVER)), (Verdict::Clear, Verdict::Clear));
+    fixture.update_settings("tx", |settings| settings.enabled = false);
+    assert_eq!(fixture.missing(NEW_JERSEY), [("tx".into(), ListFault::Disabled)]);
+    fixture.update_settings("litigators", |settings| settings.enabled = false);
+    assert_eq!(fixture.missing(VANCOUVER), [("litigators".into(), ListFault::Disabled)]);
+    fixture.waive("tx", AreaSet::These(areas(&["201"])));
+    fixture.retire("litigators");
+    assert_eq!((fixture.verdict(NEW_JERSEY), fixture.verdict(VANCOUVER)), (Verdict::Clear, Verdict::Clear));
 }
 
 #[test]
-fn the_list_of_a_state_owes_all_of_it_and_no_more_from_the_beginning() {
-    let mut desk = Desk::new();
-    desk.create("tx", RegistryKind::State, "TX");
-    assert_eq!(desk.missing(AUSTIN), [("tx".into(), Fault::NeverLoaded)]);
-    assert_eq!(desk.verdict(NEW_JERSEY), Verdict::Clear);
-    desk.load("tx", &["214"], FRESH);
-    assert_eq!((desk.verdict(DALLAS), desk.verdict(AUSTIN)), (Verdict::Clear, NOT_COVERED));
-    // Another list of the same state makes up for what this one never had, and not for what it had.
-    desk.create("texas", RegistryKind::State, "US-TX");
-    desk.load("texas", &[], FRESH);
-    assert_eq!(desk.verdict(AUSTIN), Verdict::Clear);
-    desk.set("tx", |settings| settings.enabled = false);
-    assert_eq!((desk.verdict(DALLAS), desk.verdict(AUSTIN)), (NOT_COVERED, Verdict::Clear));
+fn state_registry_must_cover_exactly_its_state_from_creation() {
+    let mut fixture = Fixture::new();
+    fixture.create("tx", RegistryKind::State, "TX");
+    assert_eq!(fixture.missing(AUSTIN), [("tx".into(), ListFault::NeverLoaded)]);
+    assert_eq!(fixture.verdict(NEW_JERSEY), Verdict::Clear);
+    fixture.load("tx", &["214"], FRESH);
+    assert_eq!((fixture.verdict(DALLAS), fixture.verdict(AUSTIN)), (Verdict::Clear, NOT_COVERED));
+    // A second registry for the state can cover area codes that the first never covered, but not those that it did.
+    fixture.create("texas", RegistryKind::State, "US-TX");
+    fixture.load("texas", &[], FRESH);
+    assert_eq!(fixture.verdict(AUSTIN), Verdict::Clear);
+    fixture.update_settings("tx", |settings| settings.enabled = false);
+    assert_eq!((fixture.verdict(DALLAS), fixture.verdict(AUSTIN)), (NOT_COVERED, Verdict::Clear));
 }
 
 #[test]
-fn a_federal_list_owes_its_country_also_to_those_who_require_none() {
-    let mut desk = Desk::new();
-    desk.create("dncl", RegistryKind::Federal, "CA");
-    desk.require(false);
-    assert_eq!((desk.verdict(VANCOUVER), desk.verdict(LONDON)), (NOT_COVERED, Verdict::Clear));
-    desk.waive("dncl", AreaSet::All);
-    assert_eq!(desk.verdict(VANCOUVER), Verdict::Clear);
-    // A waiver is for what a registry owes, and not for what a tenant requires.
-    desk.require(true);
-    assert_eq!(desk.missing(VANCOUVER), [("dncl".into(), Fault::NeverLoaded)]);
-    assert!(desk.ask(VANCOUVER).missing[0].required);
+fn federal_registry_must_cover_its_country_without_tenant_requirement() {
+    let mut fixture = Fixture::new();
+    fixture.create("dncl", RegistryKind::Federal, "CA");
+    fixture.require_federal(false);
+    assert_eq!((fixture.verdict(VANCOUVER), fixture.verdict(LONDON)), (NOT_COVERED, Verdict::Clear));
+    fixture.waive("dncl", AreaSet::All);
+    assert_eq!(fixture.verdict(VANCOUVER), Verdict::Clear);
+    // A waiver applies to the registry's own required coverage, not to a tenant's requirement.
+    fixture.require_federal(true);
+    assert_eq!(fixture.missing(VANCOUVER), [("dncl".into(), ListFault::NeverLoaded)]);
+    assert!(fixture.check(VANCOUVER).missing[0].required);
 }
 
 #[test]
-fn lists_of_the_law_and_of_those_who_sue_may_not_be_too_old() {
-    for (name, kind, place) in [("tx", RegistryKind::State, "TX"), ("litigators", RegistryKind::Litigation, "US")] {
-        let mut desk = Desk::new();
-        desk.create(name, kind, place);
-        desk.load(name, &["214", "512"], OLD);
-        let stale = Fault::Stale { list_date: OLD, days: 8 };
-        assert_eq!((desk.verdict(DALLAS), desk.missing(DALLAS)), (STALE, vec![(name.into(), stale)]));
-        desk.waive(name, AreaSet::All);
-        assert_eq!((desk.verdict(DALLAS), desk.verdict(AUSTIN)), (Verdict::Clear, Verdict::Clear));
-        // The waiver ends where a new list comes, and nowhere else.
-        let edition = desk.catalog.registries[&desk.id(name)].edition;
-        desk.load(name, &["214"], OLD);
-        assert!(desk.catalog.registries[&desk.id(name)].edition > edition);
-        assert_eq!((desk.verdict(DALLAS), desk.verdict(AUSTIN)), (STALE, Verdict::Clear));
+fn state_and_litigation_lists_expire() {
+    for (name, kind, jurisdiction) in
+        [("tx", RegistryKind::State, "TX"), ("litigators", RegistryKind::Litigation, "US")]
+    {
+        let mut fixture = Fixture::new();
+        fixture.create(name, kind, jurisdiction);
+        fixture.load(name, &["214", "512"], EXPIRED);
+        let stale = ListFault::Stale { list_date: EXPIRED, days: 8 };
+        assert_eq!((fixture.verdict(DALLAS), fixture.missing(DALLAS)), (STALE, vec![(name.into(), stale)]));
+        fixture.waive(name, AreaSet::All);
+        assert_eq!((fixture.verdict(DALLAS), fixture.verdict(AUSTIN)), (Verdict::Clear, Verdict::Clear));
+        // A new list ends the waiver only for the area codes that it covers.
+        let edition = fixture.catalog.registries[&fixture.id(name)].edition;
+        fixture.load(name, &["214"], EXPIRED);
+        assert!(fixture.catalog.registries[&fixture.id(name)].edition > edition);
+        assert_eq!((fixture.verdict(DALLAS), fixture.verdict(AUSTIN)), (STALE, Verdict::Clear));
     }
 }
 
 #[test]
-fn a_required_federal_list_that_is_too_old_is_not_waived() {
-    let mut desk = Desk::new();
-    desk.load("federal", &[], OLD);
-    desk.waive("federal", AreaSet::All);
-    assert_eq!(desk.verdict(NEW_JERSEY), STALE);
-    desk.require(false);
-    assert_eq!(desk.verdict(NEW_JERSEY), Verdict::Clear);
+fn expiry_of_required_federal_list_cannot_be_waived() {
+    let mut fixture = Fixture::new();
+    fixture.load("federal", &[], EXPIRED);
+    fixture.waive("federal", AreaSet::All);
+    assert_eq!(fixture.verdict(NEW_JERSEY), STALE);
+    fixture.require_federal(false);
+    assert_eq!(fixture.verdict(NEW_JERSEY), Verdict::Clear);
 }
 
 #[test]
-fn what_is_missing_says_what_to_do() {
-    let mut desk = Desk::new();
-    desk.create("tx", RegistryKind::State, "TX");
-    desk.load("tx", &["214"], OLD);
-    let missing = &desk.ask(DALLAS).missing[0];
+fn missing_list_suggests_a_remedy() {
+    let mut fixture = Fixture::new();
+    fixture.create("tx", RegistryKind::State, "TX");
+    fixture.load("tx", &["214"], EXPIRED);
+    let missing = &fixture.check(DALLAS).missing[0];
     assert_eq!(missing.to_string(), "the list in registry tx is dated 2027-02-20 and expired 8 days ago");
     let remedy = missing.remedy();
     assert!(remedy.contains("dnc import --registry tx FILE") && remedy.contains("dnc registry update tx --waive"));
-    assert!(desk.ask(LONDON).missing[0].remedy().contains("--type federal"));
+    assert!(fixture.check(LONDON).missing[0].remedy().contains("--type federal"));
 }
 
 #[test]
-fn a_catalog_that_remembers_nothing_takes_what_its_versions_covered() {
-    let mut desk = Desk::new();
-    desk.create("partners", RegistryKind::Partner, "");
-    let first = desk.load("partners", &["201"], FRESH);
-    desk.load("partners", &["214"], FRESH);
-    let id = desk.id("partners");
-    assert_eq!(desk.catalog.registries[&id].given_up, Extent::default());
-    desk.activate("partners", first);
-    assert_eq!(desk.verdict(DALLAS), NOT_COVERED);
+fn retained_versions_define_required_coverage() {
+    let mut fixture = Fixture::new();
+    fixture.create("partners", RegistryKind::Partner, "");
+    let first = fixture.load("partners", &["201"], FRESH);
+    fixture.load("partners", &["214"], FRESH);
+    let id = fixture.id("partners");
+    assert_eq!(fixture.catalog.registries[&id].discarded_coverage, CoverageUnion::default());
+    fixture.activate("partners", first);
+    assert_eq!(fixture.verdict(DALLAS), NOT_COVERED);
 }
 
-// --- whatever people do ---------------------------------------------------------------------------------------------------
+// --- Property test: random administrative actions ---
 
-/// A registry: its name, kind and jurisdiction, and which of [`NUMBERS`] it speaks for.
+/// Each registry's name, kind and jurisdiction, and which of [`NUMBERS`] it applies to.
 const REGISTRIES: [(&str, RegistryKind, &str, [bool; 4]); 5] = [
     ("federal", RegistryKind::Federal, "US", [true, true, false, false]),
     ("dncl", RegistryKind::Federal, "CA", [false, false, true, false]),
@@ -346,7 +362,7 @@ const CODES: [&str; 4] = ["201", "214", "604", "+44"];
 const NUMBERS: [&str; 4] = [NEW_JERSEY, DALLAS, VANCOUVER, LONDON];
 
 #[derive(Clone, Debug)]
-enum Act {
+enum Action {
     Load { registry: usize, codes: Vec<usize>, fresh: bool },
     RollBack { registry: usize, to: usize },
     Enable { registry: usize, enabled: bool },
@@ -355,116 +371,120 @@ enum Act {
     Retire { registry: usize },
 }
 
-fn act() -> impl Strategy<Value = Act> {
+fn any_action() -> impl Strategy<Value = Action> {
     let (registry, codes) = (|| 0..REGISTRIES.len(), || subsequence(vec![0, 1, 2, 3], 0..=4));
     prop_oneof![
         8 => (registry(), codes(), prop::bool::weighted(0.8))
-            .prop_map(|(registry, codes, fresh)| Act::Load { registry, codes, fresh }),
-        3 => (registry(), 0..3usize).prop_map(|(registry, to)| Act::RollBack { registry, to }),
-        3 => (registry(), prop::bool::weighted(0.7)).prop_map(|(registry, enabled)| Act::Enable { registry, enabled }),
-        3 => (registry(), codes()).prop_map(|(registry, codes)| Act::Waive { registry, codes }),
-        1 => registry().prop_map(|registry| Act::Unwaive { registry }),
-        1 => registry().prop_map(|registry| Act::Retire { registry }),
+            .prop_map(|(registry, codes, fresh)| Action::Load { registry, codes, fresh }),
+        3 => (registry(), 0..3usize).prop_map(|(registry, to)| Action::RollBack { registry, to }),
+        3 => (registry(), prop::bool::weighted(0.7)).prop_map(|(registry, enabled)| Action::Enable { registry, enabled }),
+        3 => (registry(), codes()).prop_map(|(registry, codes)| Action::Waive { registry, codes }),
+        1 => registry().prop_map(|registry| Action::Unwaive { registry }),
+        1 => registry().prop_map(|registry| Action::Retire { registry }),
     ]
 }
 
-/// A list: for each number the load that its part comes from and whether that is fresh.
+/// A list version. For each of [`NUMBERS`], `parts` has the load that covers it and whether that load is fresh.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-struct List {
+struct ListModel {
     everywhere: bool,
     parts: [Option<(u128, bool)>; 4],
 }
 
-/// What is known of one registry, by number.
+/// The expected state of one registry. The arrays are indexed like [`NUMBERS`].
 #[derive(Clone, Default)]
-struct Model {
-    list: List,
-    versions: BTreeMap<VersionId, List>,
-    once: [bool; 4],
+struct RegistryModel {
+    list: ListModel,
+    versions: BTreeMap<VersionId, ListModel>,
+    ever_covered: [bool; 4],
     waived: [bool; 4],
     disabled: bool,
     retired: bool,
 }
 
-impl Model {
-    fn answer_from(&mut self, list: List) {
-        for (at, part) in list.parts.iter().enumerate() {
-            self.waived[at] &= part.is_none() || *part == self.list.parts[at];
-            self.once[at] |= part.is_some();
+impl RegistryModel {
+    fn activate(&mut self, list: ListModel) {
+        for (index, part) in list.parts.iter().enumerate() {
+            self.waived[index] &= part.is_none() || *part == self.list.parts[index];
+            self.ever_covered[index] |= part.is_some();
         }
         self.list = list;
     }
 }
 
-/// CLEAR needs proof: a fresh federal list of the number's country, and no registry that owes the number and does not cover it.
-fn is_clear(models: &[Model], at: usize) -> bool {
+/// CLEAR requires a fresh federal list for the number's country, and coverage by every registry that must cover the
+/// number.
+fn is_clear(models: &[RegistryModel], index: usize) -> bool {
     let mut federal = false;
-    for (model, (_, kind, _, speaks)) in models.iter().zip(&REGISTRIES) {
-        if model.retired || !speaks[at] {
+    for (model, (_, kind, _, applies_to)) in models.iter().zip(&REGISTRIES) {
+        if model.retired || !applies_to[index] {
             continue;
         }
-        let list = model.list.parts[at].filter(|_| !model.disabled);
-        let proves = list.is_some_and(|(_, fresh)| fresh || *kind == RegistryKind::Partner);
-        federal |= *kind == RegistryKind::Federal && proves;
-        if !proves && (model.once[at] || kind.is_official()) && !model.waived[at] {
+        let list = model.list.parts[index].filter(|_| !model.disabled);
+        let covers = list.is_some_and(|(_, fresh)| fresh || *kind == RegistryKind::Partner);
+        federal |= *kind == RegistryKind::Federal && covers;
+        if !covers && (model.ever_covered[index] || kind.is_official()) && !model.waived[index] {
             return false;
         }
     }
     federal
 }
 
-/// Does it, and says what it means.
-fn run(desk: &mut Desk, models: &mut [Model], act: Act) {
-    let (Act::Load { registry, .. }
-    | Act::RollBack { registry, .. }
-    | Act::Enable { registry, .. }
-    | Act::Waive { registry, .. }
-    | Act::Unwaive { registry }
-    | Act::Retire { registry }) = act;
+/// Applies `action` to both the catalog and the model.
+fn perform(fixture: &mut Fixture, models: &mut [RegistryModel], action: Action) {
+    let (Action::Load { registry, .. }
+    | Action::RollBack { registry, .. }
+    | Action::Enable { registry, .. }
+    | Action::Waive { registry, .. }
+    | Action::Unwaive { registry }
+    | Action::Retire { registry }) = action;
     let (name, model) = (REGISTRIES[registry].0, &mut models[registry]);
     if model.retired {
         return;
     }
-    match act {
-        Act::Load { codes, fresh, .. } => {
-            let named: Vec<&str> = codes.iter().map(|at| CODES[*at]).collect();
-            let version = desk.load(name, &named, if fresh { FRESH } else { OLD });
-            let part = Some((desk.loads, fresh));
+    match action {
+        Action::Load { codes, fresh, .. } => {
+            let area_codes: Vec<&str> = codes.iter().map(|index| CODES[*index]).collect();
+            let version = fixture.load(name, &area_codes, if fresh { FRESH } else { EXPIRED });
+            let part = Some((fixture.loads, fresh));
             let list = match codes.as_slice() {
-                [] => List { everywhere: true, parts: [part; 4] },
+                [] => ListModel { everywhere: true, parts: [part; 4] },
                 codes => {
-                    // Areas are loaded over areas; of a list of everything nothing else would be left.
+                    // A partial list merges with an earlier partial list, but completely replaces one that covers
+                    // everything.
                     let mut parts = if model.list.everywhere { [None; 4] } else { model.list.parts };
-                    codes.iter().for_each(|at| parts[*at] = part);
-                    List { everywhere: false, parts }
+                    codes.iter().for_each(|index| parts[*index] = part);
+                    ListModel { everywhere: false, parts }
                 }
             };
             model.versions.insert(version, list);
-            model.answer_from(list);
+            model.activate(list);
         }
-        Act::RollBack { to, .. } => {
-            let known = &desk.catalog.registries[&desk.id(name)].versions;
-            let kept: Vec<VersionId> = known.values().filter(|v| v.content().is_some()).map(|v| v.id).collect();
-            if let Some(version) = kept.get(to).copied() {
-                desk.activate(name, version);
-                model.answer_from(model.versions[&version]);
+        Action::RollBack { to, .. } => {
+            let current = &fixture.catalog.registries[&fixture.id(name)].versions;
+            let retained: Vec<VersionId> = current.values().filter(|v| v.content().is_some()).map(|v| v.id).collect();
+            if let Some(version) = retained.get(to).copied() {
+                fixture.activate(name, version);
+                model.activate(model.versions[&version]);
             }
         }
-        Act::Enable { enabled, .. } => {
-            desk.set(name, |settings| settings.enabled = enabled);
+        Action::Enable { enabled, .. } => {
+            fixture.update_settings(name, |settings| settings.enabled = enabled);
             model.disabled = !enabled;
         }
-        Act::Waive { codes, .. } => {
-            let named: Vec<&str> = codes.iter().map(|at| CODES[*at]).collect();
-            desk.waive(name, if codes.is_empty() { AreaSet::All } else { AreaSet::These(areas(&named)) });
-            (0..4).filter(|at| codes.is_empty() || codes.contains(at)).for_each(|at| model.waived[at] = true);
+        Action::Waive { codes, .. } => {
+            let area_codes: Vec<&str> = codes.iter().map(|index| CODES[*index]).collect();
+            fixture.waive(name, if codes.is_empty() { AreaSet::All } else { AreaSet::These(areas(&area_codes)) });
+            (0..4)
+                .filter(|index| codes.is_empty() || codes.contains(index))
+                .for_each(|index| model.waived[index] = true);
         }
-        Act::Unwaive { .. } => {
-            desk.set(name, |settings| settings.waivers.clear());
+        Action::Unwaive { .. } => {
+            fixture.update_settings(name, |settings| settings.waivers.clear());
             model.waived = [false; 4];
         }
-        Act::Retire { .. } => {
-            desk.retire(name);
+        Action::Retire { .. } => {
+            fixture.retire(name);
             model.retired = true;
         }
     }
@@ -474,19 +494,19 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 128, ..ProptestConfig::default() })]
 
     #[test]
-    fn whatever_was_covered_and_is_not_and_was_not_waived_is_never_clear(acts in vec(act(), 1..40)) {
-        let mut desk = Desk::new();
-        let mut models = vec![Model::default(); REGISTRIES.len()];
-        let national = List { everywhere: true, parts: [Some((1, true)); 4] };
+    fn lost_coverage_is_never_clear_unless_waived(actions in vec(any_action(), 1..40)) {
+        let mut fixture = Fixture::new();
+        let mut models = vec![RegistryModel::default(); REGISTRIES.len()];
+        let national = ListModel { everywhere: true, parts: [Some((1, true)); 4] };
         models[0].versions.insert(VersionId(1), national);
-        models[0].answer_from(national);
-        REGISTRIES[1..].iter().for_each(|(name, kind, place, _)| desk.create(name, *kind, place));
-        for act in acts {
-            run(&mut desk, &mut models, act);
-            let view = View::of(&desk.catalog);
-            for (at, number) in NUMBERS.iter().enumerate() {
-                let judged = ask(&view, number);
-                prop_assert_eq!(judged.verdict == Verdict::Clear, is_clear(&models, at), "{}: {:?}", number, judged);
+        models[0].activate(national);
+        REGISTRIES[1..].iter().for_each(|(name, kind, jurisdiction, _)| fixture.create(name, *kind, jurisdiction));
+        for action in actions {
+            perform(&mut fixture, &mut models, action);
+            let view = View::from_catalog(&fixture.catalog);
+            for (index, number) in NUMBERS.iter().enumerate() {
+                let evaluation = evaluate_unlisted(&view, number);
+                prop_assert_eq!(evaluation.verdict == Verdict::Clear, is_clear(&models, index), "{}: {:?}", number, evaluation);
             }
         }
     }

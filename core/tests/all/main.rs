@@ -1,6 +1,6 @@
-//! Properties of the pure parts. All tests across modules are one program: each more takes its time to link.
+//! Integration and property tests for `dnc-core`. They share one binary to save link time.
 
-#![allow(clippy::unwrap_used, reason = "a test's panic is its failure")]
+#![allow(clippy::unwrap_used, reason = "tests fail by panicking")]
 
 mod blocks;
 mod catalog;

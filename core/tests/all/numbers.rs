@@ -1,14 +1,14 @@
-//! Phone numbers: what is read, what is refused, and what is never shown.
+//! Tests phone number parsing, validation and formatting, and that `Debug` and errors never reveal digits.
 
 use dnc_core::number::{NumberError, PhoneNumber};
 use proptest::prelude::*;
 
-fn parsed(text: &str) -> Result<u64, NumberError> {
+fn parse_u64(text: &str) -> Result<u64, NumberError> {
     PhoneNumber::parse(text).map(PhoneNumber::to_u64)
 }
 
 #[test]
-fn the_usual_ways_to_write_a_number_mean_the_same() {
+fn common_formats_parse_to_the_same_number() {
     for text in [
         "2015550100",
         "12015550100",
@@ -27,15 +27,15 @@ fn the_usual_ways_to_write_a_number_mean_the_same() {
         "201\u{a0}555\u{a0}0100\u{200b}",
         "2015550100.0",
     ] {
-        assert_eq!(parsed(text), Ok(12_015_550_100), "{text}");
+        assert_eq!(parse_u64(text), Ok(12_015_550_100), "{text}");
     }
-    assert_eq!(parsed("+65 6123 4567"), Ok(6_561_234_567));
-    assert_eq!(parsed("+39 06 1234 5678"), Ok(390_612_345_678));
-    assert_eq!(parsed("+225 07 01 02 03 04"), Ok(2_250_701_020_304));
+    assert_eq!(parse_u64("+65 6123 4567"), Ok(6_561_234_567));
+    assert_eq!(parse_u64("+39 06 1234 5678"), Ok(390_612_345_678));
+    assert_eq!(parse_u64("+225 07 01 02 03 04"), Ok(2_250_701_020_304));
 }
 
 #[test]
-fn what_is_no_number_is_refused_by_kind() {
+fn invalid_input_returns_specific_error() {
     let long = "1".repeat(33);
     for (text, error) in [
         ("", NumberError::Empty),
@@ -47,14 +47,14 @@ fn what_is_no_number_is_refused_by_kind() {
         ("201-555-CALL", NumberError::Letter),
         ("2015550100x12", NumberError::Extension),
         ("+12015550100;ext=45", NumberError::Extension),
-        ("2.015550100E9", NumberError::Shortened),
+        ("2.015550100E9", NumberError::Truncated),
         ("201555010.0", NumberError::TooFewDigits),
         ("20155501.00", NumberError::TooFewDigits),
-        ("'2015550100", NumberError::Wrapped),
-        ("=\"2015550100\"", NumberError::Wrapped),
+        ("'2015550100", NumberError::SpreadsheetEscape),
+        ("=\"2015550100\"", NumberError::SpreadsheetEscape),
         ("0012015550100", NumberError::DoubleZero),
-        ("2015550100, 2015550101", NumberError::Several),
-        ("2015550100 2015550101", NumberError::Several),
+        ("2015550100, 2015550101", NumberError::MultipleNumbers),
+        ("2015550100 2015550101", NumberError::MultipleNumbers),
         ("2015550100;1", NumberError::Character),
         ("201\t5550100", NumberError::Character),
         ("201+5550100", NumberError::MisplacedPlus),
@@ -80,32 +80,32 @@ fn what_is_no_number_is_refused_by_kind() {
         ("2010000201", NumberError::Exchange),
         ("2019110100", NumberError::Exchange),
     ] {
-        assert_eq!(parsed(text), Err(error), "{text}");
+        assert_eq!(parse_u64(text), Err(error), "{text}");
     }
 }
 
-/// The first digit is 2 to 9; an area code's second is no 9, and an exchange does not end in 11.
+/// Both start with 2 to 9. An area code's second digit is not 9, and an exchange does not end in 11.
 #[test]
-fn every_area_code_and_exchange_follows_the_plan() {
+fn area_codes_and_exchanges_follow_nanp_rules() {
     for code in 0..1_000 {
         let text = format!("{code:03}");
-        let begins = !text.starts_with(['0', '1']);
-        let (is_area_code, is_exchange) = (begins && &text[1..2] != "9", begins && !text.ends_with("11"));
-        let area_code = parsed(&format!("{text}5550100"));
+        let valid_start = !text.starts_with(['0', '1']);
+        let (is_area_code, is_exchange) = (valid_start && &text[1..2] != "9", valid_start && !text.ends_with("11"));
+        let area_code = parse_u64(&format!("{text}5550100"));
         assert_eq!(area_code.err(), (!is_area_code).then_some(NumberError::AreaCode), "{text}");
-        let exchange = parsed(&format!("201{text}0100"));
+        let exchange = parse_u64(&format!("201{text}0100"));
         assert_eq!(exchange.err(), (!is_exchange).then_some(NumberError::Exchange), "{text}");
     }
 }
 
 #[test]
 fn non_ascii_text_is_measured_in_characters() {
-    assert_eq!(parsed(&"é".repeat(32)), Err(NumberError::NonAscii));
-    assert_eq!(parsed(&"é".repeat(33)), Err(NumberError::TooLong));
+    assert_eq!(parse_u64(&"é".repeat(32)), Err(NumberError::NonAscii));
+    assert_eq!(parse_u64(&"é".repeat(33)), Err(NumberError::TooLong));
 }
 
 #[test]
-fn an_import_keeps_every_ten_digit_number() {
+fn from_national_accepts_any_ten_digits() {
     for digits in [2_010_000_201, 0, 9_999_999_999, 1_015_550_100] {
         let number = PhoneNumber::from_national(digits, 1).unwrap();
         assert_eq!(number.to_u64(), 10_000_000_000 + digits);
@@ -134,7 +134,7 @@ fn debug_and_errors_never_show_digits() {
 }
 
 #[test]
-fn a_stored_number_is_checked_when_it_is_read() {
+fn deserialization_validates_the_number() {
     let json = serde_json::to_string(&PhoneNumber::parse("2015550100").unwrap()).unwrap();
     assert_eq!(json, "12015550100");
     assert!(serde_json::from_str::<PhoneNumber>("1201555010").is_err());
@@ -143,7 +143,7 @@ fn a_stored_number_is_checked_when_it_is_read() {
 
 proptest! {
     #[test]
-    fn any_text_is_parsed_or_refused(text in "\\PC*") {
+    fn any_text_is_parsed_or_rejected(text in "\\PC*") {
         if let Ok(number) = PhoneNumber::parse(&text) {
             prop_assert_eq!(PhoneNumber::from_u64(number.to_u64()), Ok(number));
         }
@@ -155,7 +155,7 @@ proptest! {
     }
 
     #[test]
-    fn every_number_is_found_again_in_its_block(value in any::<u64>().prop_map(|v| v % 2_000_000_000_000_000)) {
+    fn number_round_trips_through_block_and_line(value in any::<u64>().prop_map(|v| v % 2_000_000_000_000_000)) {
         if let Ok(number) = PhoneNumber::from_u64(value) {
             prop_assert_eq!(number.block().number(number.line()), Some(number));
             prop_assert_eq!(number.block().area(), Some(number.area()));
@@ -164,18 +164,18 @@ proptest! {
     }
 
     #[test]
-    fn a_plus_and_all_digits_are_printed(digits in 7_u32..16, value in any::<u64>()) {
+    fn display_prints_plus_and_all_digits(digits in 7_u32..16, value in any::<u64>()) {
         if let Ok(number) = PhoneNumber::from_u64(value % 10_u64.pow(digits)) {
             prop_assert_eq!(number.to_string(), format!("+{}", number.to_u64()));
         }
     }
 
     #[test]
-    fn what_is_printed_is_read_back(area in 200_u64..1_000, exchange in 200_u64..1_000, line in 0_u64..10_000) {
+    fn display_round_trips_through_parse(area in 200_u64..1_000, exchange in 200_u64..1_000, line in 0_u64..10_000) {
         let national = area * 10_000_000 + exchange * 10_000 + line;
         let number = PhoneNumber::from_national(national, 1).unwrap();
-        if let Ok(again) = PhoneNumber::parse(&number.to_string()) {
-            prop_assert_eq!(again, number);
+        if let Ok(reparsed) = PhoneNumber::parse(&number.to_string()) {
+            prop_assert_eq!(reparsed, number);
             prop_assert_eq!(PhoneNumber::parse(&format!("{national:010}")), Ok(number));
         } else {
             prop_assert!(area / 10 % 10 == 9 || exchange % 100 == 11);
@@ -184,7 +184,7 @@ proptest! {
 }
 
 #[test]
-fn every_group_of_digits_is_written_in_every_place() {
+fn text_formats_every_digit_group_at_every_position() {
     for (first, group) in (7..15).flat_map(|zeros| (0..10_000).map(move |group| (4 * 10_u64.pow(zeros), group))) {
         let digits = first + group * 1_000_100_010_001 % (first / 4);
         assert_eq!(PhoneNumber::from_u64(digits).expect("a number").text().as_str(), format!("+{digits}"));
@@ -192,11 +192,11 @@ fn every_group_of_digits_is_written_in_every_place() {
 }
 
 #[test]
-fn e164_is_read_as_it_is_behind_a_space() {
-    for (at, byte) in (0..12).flat_map(|at| (0..128).map(move |byte| (at, byte))) {
+fn e164_parses_the_same_with_a_leading_space() {
+    for (index, byte) in (0..12).flat_map(|index| (0..128).map(move |byte| (index, byte))) {
         let mut text = *b"+12015550100";
-        text[at] = byte;
+        text[index] = byte;
         let text = str::from_utf8(&text).expect("ASCII");
-        assert_eq!(parsed(text).ok(), parsed(&format!(" {text}")).ok(), "{text:?}");
+        assert_eq!(parse_u64(text).ok(), parse_u64(&format!(" {text}")).ok(), "{text:?}");
     }
 }

@@ -1,43 +1,45 @@
-//! A catalog that is restored: nothing counts until all of it does, and then it is what it was.
+//! Tests that a catalog restore is atomic: no part takes effect until the restore finishes, and the result matches the
+//! original.
 
 use std::collections::BTreeSet;
 
 use dnc_core::catalog::{
-    Catalog, Change, Decision, Founding, NewRegistry, NextIds, NodeAddresses, Refusal, RestorePart, Restored,
+    BootstrapConfig, Catalog, CatalogRejection, Change, Decision, NewRegistry, NextIds, NodeAddresses, RestorePart,
+    RestoreRecord,
 };
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::registry::{Content, Coverage, LoadReport, RegistryKind, Source};
 use dnc_core::rule::{Pattern, Rule};
-use dnc_core::tenant::Terms;
+use dnc_core::tenant::ListTerms;
 use dnc_core::view::View;
 use jiff::civil::date;
 
 const BACKUP: RequestId = RequestId(77);
 
-fn founded() -> Catalog {
+fn bootstrapped() -> Catalog {
     let mut catalog = Catalog::default();
-    let founding = Founding { cluster: 1, log_key: [0; 32], shards: 2, replication: 3, initial_nodes: 3 };
-    done(&mut catalog, Change::Found(founding));
+    let config = BootstrapConfig { cluster: 1, log_key: [0; 32], shards: 2, replication: 3, initial_nodes: 3 };
+    apply_ok(&mut catalog, Change::Bootstrap(config));
     catalog
 }
 
-fn done(catalog: &mut Catalog, change: Change) {
+fn apply_ok(catalog: &mut Catalog, change: Change) {
     let decision = catalog.apply(change);
     assert!(!matches!(decision, Decision::Refused(_)), "{decision:?}");
 }
 
-/// A catalog with a bit of everything: its active version was made from another one.
-fn filled() -> Catalog {
-    let mut catalog = founded();
-    done(&mut catalog, Change::CreateTenant { name: "acme".into(), terms: Terms::everything() });
-    done(&mut catalog, Change::CreateRegistry(NewRegistry::named("federal", RegistryKind::Federal)));
-    done(&mut catalog, Change::CreateRegistry(NewRegistry::named("internal", RegistryKind::Internal)));
+/// A catalog with a tenant, registries and a rule. Its active list version has a parent version.
+fn populated() -> Catalog {
+    let mut catalog = bootstrapped();
+    apply_ok(&mut catalog, Change::CreateTenant { name: "acme".into(), terms: ListTerms::everything() });
+    apply_ok(&mut catalog, Change::CreateRegistry(NewRegistry::named("federal", RegistryKind::Federal)));
+    apply_ok(&mut catalog, Change::CreateRegistry(NewRegistry::named("internal", RegistryKind::Internal)));
     let registry = catalog.registry_named("federal").unwrap().id;
     for load in 1..3 {
         let from = catalog.active(registry);
         let Decision::Version { id: version, .. } = catalog.apply(Change::BeginVersion { registry, load, now_ms: 5 })
         else {
-            panic!("not begun");
+            panic!("expected a new version");
         };
         let source =
             Source { list_date: date(2026, 11, 9), file: "a.txt".into(), sha256: [3; 32], numbers: 5, changed: None };
@@ -50,10 +52,10 @@ fn filled() -> Catalog {
             unconfirmed: BTreeSet::new(),
             report: LoadReport::default(),
         };
-        done(&mut catalog, Change::SealVersion { registry, version, content });
-        done(&mut catalog, Change::Activate { registry, version, from, now_ms: 6 });
+        apply_ok(&mut catalog, Change::SealVersion { registry, version, content });
+        apply_ok(&mut catalog, Change::Activate { registry, version, from, now_ms: 6 });
     }
-    done(&mut catalog, Change::AddRule(rule()));
+    apply_ok(&mut catalog, Change::AddRule(rule()));
     catalog
 }
 
@@ -68,8 +70,8 @@ fn rule() -> Rule {
     }
 }
 
-/// What a backup brings of it.
-fn parts(catalog: &Catalog) -> Vec<RestorePart> {
+/// Returns the parts of `catalog` that a backup contains.
+fn backup_parts(catalog: &Catalog) -> Vec<RestorePart> {
     let registries = catalog.registries.values().cloned().map(|mut registry| {
         registry.versions.retain(|id, _| Some(*id) == registry.active);
         registry.versions.values_mut().for_each(|version| version.ancestry.clear());
@@ -83,100 +85,106 @@ fn parts(catalog: &Catalog) -> Vec<RestorePart> {
         .collect()
 }
 
-fn restored(next: NextIds) -> Restored {
-    Restored { backup: BACKUP, cluster: 9, revision: 50, next, at_ms: 7, unconfirmed: true, details: None }
+fn restore_record(next: NextIds) -> RestoreRecord {
+    RestoreRecord { backup: BACKUP, cluster: 9, revision: 50, next, at_ms: 7, unconfirmed: true, details: None }
 }
 
 #[test]
-fn nothing_counts_until_all_of_it_does_and_then_it_judges_as_before() {
-    let old = filled();
-    let mut new = founded();
-    let empty = View::of(&new);
-    // As every cluster is founded: they hold nothing, and make room.
-    done(&mut new, Change::CreateRegistry(NewRegistry::named("internal", RegistryKind::Internal)));
-    done(&mut new, Change::BeginRestore { backup: BACKUP });
-    // Twice: an interrupted restore is begun again.
+fn restore_is_atomic_and_reproduces_the_view() {
+    let old = populated();
+    let mut new = bootstrapped();
+    let empty = View::from_catalog(&new);
+    // Every cluster creates empty registries at bootstrap. A restore replaces them.
+    apply_ok(&mut new, Change::CreateRegistry(NewRegistry::named("internal", RegistryKind::Internal)));
+    apply_ok(&mut new, Change::BeginRestore { backup: BACKUP });
+    // Run twice, because an interrupted restore starts over.
     for _ in 0..2 {
-        done(&mut new, Change::BeginRestore { backup: BACKUP });
-        for part in parts(&old) {
-            done(&mut new, Change::RestorePart { backup: BACKUP, part });
-            assert_eq!(View { revision: empty.revision, ..View::of(&new) }, empty);
+        apply_ok(&mut new, Change::BeginRestore { backup: BACKUP });
+        for part in backup_parts(&old) {
+            apply_ok(&mut new, Change::RestorePart { backup: BACKUP, part });
+            assert_eq!(View { revision: empty.revision, ..View::from_catalog(&new) }, empty);
         }
     }
     let addresses = NodeAddresses { service: "a:1".into(), raft: "a:2".into() };
-    done(&mut new, Change::RegisterNode { incarnation: 5, addresses, zone: String::new(), runs: Default::default() });
-    // Nor does a node's repair wait for it.
+    apply_ok(
+        &mut new,
+        Change::RegisterNode { incarnation: 5, addresses, zone: String::new(), release: Default::default() },
+    );
+    // Like node registration, node repair is allowed during a restore.
     new.apply(Change::ReportDamage { incarnation: 5 });
-    done(&mut new, Change::GrantRepair { node: 1 });
+    apply_ok(&mut new, Change::GrantRepair { node: 1 });
     let addresses = NodeAddresses { service: "b:1".into(), raft: "b:2".into() };
-    new.apply(Change::RegisterNode { incarnation: 6, addresses, zone: String::new(), runs: Default::default() });
-    done(&mut new, Change::Succeed { damaged: 5, incarnation: 6 });
+    new.apply(Change::RegisterNode { incarnation: 6, addresses, zone: String::new(), release: Default::default() });
+    apply_ok(&mut new, Change::RecordSuccessor { damaged: 5, incarnation: 6 });
     let other = new.apply(Change::CreateRegistry(NewRegistry::named("x", RegistryKind::State)));
-    assert_eq!(other, Decision::Refused(Refusal::Restoring));
-    assert_eq!(new.apply(Change::BeginRestore { backup: RequestId(1) }), Decision::Refused(Refusal::Restoring));
-    done(&mut new, Change::FinishRestore(restored(old.next)));
+    assert_eq!(other, Decision::Refused(CatalogRejection::Restoring));
+    assert_eq!(
+        new.apply(Change::BeginRestore { backup: RequestId(1) }),
+        Decision::Refused(CatalogRejection::Restoring)
+    );
+    apply_ok(&mut new, Change::FinishRestore(restore_record(old.next)));
     let revision = new.revision;
-    assert_eq!(View { revision, unconfirmed: true, ..View::of(&old) }, View::of(&new));
+    assert_eq!(View { revision, restore_unconfirmed: true, ..View::from_catalog(&old) }, View::from_catalog(&new));
     assert_eq!((new.next.registry, new.next.version, new.next.tenant), (2, 2, 2));
     assert_eq!((new.next.node, new.nodes.len()), (2, 2));
-    // Repeated, it changes nothing.
-    done(&mut new, Change::FinishRestore(restored(old.next)));
-    done(&mut new, Change::BeginRestore { backup: BACKUP });
+    // Retries change nothing.
+    apply_ok(&mut new, Change::FinishRestore(restore_record(old.next)));
+    apply_ok(&mut new, Change::BeginRestore { backup: BACKUP });
     assert_eq!((new.revision, new.restoring.is_some()), (revision, false));
-    // And once somebody has said that later opt-outs are there, all counts.
+    // The view matches fully once an operator confirms that the opt-outs since the backup have been resent.
     for _ in 0..2 {
-        done(&mut new, Change::ConfirmRestore);
-        assert_eq!(View { revision: revision + 1, ..View::of(&old) }, View::of(&new));
+        apply_ok(&mut new, Change::ConfirmRestore);
+        assert_eq!(View { revision: revision + 1, ..View::from_catalog(&old) }, View::from_catalog(&new));
     }
-    assert_eq!(founded().apply(Change::ConfirmRestore), Decision::Refused(Refusal::NotRestored));
+    assert_eq!(bootstrapped().apply(Change::ConfirmRestore), Decision::Refused(CatalogRejection::NotRestored));
 }
 
 #[test]
-fn a_read_changes_nothing_and_names_the_revision() {
-    let mut catalog = filled();
+fn read_returns_the_revision_without_changes() {
+    let mut catalog = populated();
     let before = catalog.clone();
     assert_eq!(catalog.apply(Change::Read), Decision::Done { revision: before.revision });
     assert_eq!(catalog, before);
 }
 
 #[test]
-fn a_cluster_in_which_something_was_made_takes_no_backup() {
-    let mut changed = Vec::new();
-    let mut with = |change| {
-        let mut catalog = founded();
-        done(&mut catalog, change);
-        changed.push(catalog);
+fn non_empty_cluster_rejects_restore() {
+    let mut non_empty = Vec::new();
+    let mut add_case = |change| {
+        let mut catalog = bootstrapped();
+        apply_ok(&mut catalog, change);
+        non_empty.push(catalog);
     };
-    with(Change::CreateRegistry(NewRegistry { now_ms: 5, ..NewRegistry::named("x", RegistryKind::State) }));
-    with(Change::CreateTenant { name: "acme".into(), terms: Terms::default() });
-    with(Change::UpdateTenant { tenant: TenantId(1), edition: 1, terms: Terms::default() });
-    with(Change::AddRule(Rule { tenant: None, ..rule() }));
-    for mut catalog in changed {
-        let refused = catalog.apply(Change::BeginRestore { backup: BACKUP });
-        assert!(matches!(refused, Decision::Refused(Refusal::NotEmpty(_))), "{refused:?}");
+    add_case(Change::CreateRegistry(NewRegistry { now_ms: 5, ..NewRegistry::named("x", RegistryKind::State) }));
+    add_case(Change::CreateTenant { name: "acme".into(), terms: ListTerms::default() });
+    add_case(Change::UpdateTenant { tenant: TenantId(1), edition: 1, terms: ListTerms::default() });
+    add_case(Change::AddRule(Rule { tenant: None, ..rule() }));
+    for mut catalog in non_empty {
+        let decision = catalog.apply(Change::BeginRestore { backup: BACKUP });
+        assert!(matches!(decision, Decision::Refused(CatalogRejection::NotEmpty(_))), "{decision:?}");
     }
 }
 
 #[test]
-fn what_makes_no_catalog_is_refused() {
-    let old = filled();
-    let mut new = founded();
+fn invalid_restore_is_rejected() {
+    let old = populated();
+    let mut new = bootstrapped();
     let part = RestorePart::Rule(rule());
     let early = new.apply(Change::RestorePart { backup: BACKUP, part: part.clone() });
-    assert_eq!(early, Decision::Refused(Refusal::NoRestore));
-    done(&mut new, Change::BeginRestore { backup: BACKUP });
+    assert_eq!(early, Decision::Refused(CatalogRejection::NoRestore));
+    apply_ok(&mut new, Change::BeginRestore { backup: BACKUP });
     let other = new.apply(Change::RestorePart { backup: RequestId(1), part });
-    assert_eq!(other, Decision::Refused(Refusal::NoRestore));
-    let whole = RestorePart::Registry(Box::new(old.registry_named("federal").unwrap().clone()));
-    let refused = new.apply(Change::RestorePart { backup: BACKUP, part: whole });
-    assert!(matches!(refused, Decision::Refused(Refusal::BadRestore(_))), "{refused:?}");
-    // Ids that would be given again.
-    for part in parts(&old) {
-        done(&mut new, Change::RestorePart { backup: BACKUP, part });
+    assert_eq!(other, Decision::Refused(CatalogRejection::NoRestore));
+    let with_history = RestorePart::Registry(Box::new(old.registry_named("federal").unwrap().clone()));
+    let decision = new.apply(Change::RestorePart { backup: BACKUP, part: with_history });
+    assert!(matches!(decision, Decision::Refused(CatalogRejection::BadRestore(_))), "{decision:?}");
+    // Reject ID counters that would reuse restored IDs.
+    for part in backup_parts(&old) {
+        apply_ok(&mut new, Change::RestorePart { backup: BACKUP, part });
     }
     for next in [NextIds::default(), NextIds { version: 1, ..old.next }, NextIds { tenant: 1, ..old.next }] {
-        let refused = new.apply(Change::FinishRestore(restored(next)));
-        assert!(matches!(refused, Decision::Refused(Refusal::BadRestore(_))), "{refused:?}");
+        let decision = new.apply(Change::FinishRestore(restore_record(next)));
+        assert!(matches!(decision, Decision::Refused(CatalogRejection::BadRestore(_))), "{decision:?}");
     }
-    done(&mut new, Change::FinishRestore(restored(old.next)));
+    apply_ok(&mut new, Change::FinishRestore(restore_record(old.next)));
 }

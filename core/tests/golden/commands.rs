@@ -1,10 +1,10 @@
-//! One command to a shard of each variant, and what only shards store.
+//! Golden test values: one of each shard command variant, and the types that only shards store.
 
 use std::collections::BTreeMap;
 
 use dnc_core::block::{Block, BlockBuilder, BlockId};
 use dnc_core::cell::{Cell, CellName};
-use dnc_core::command::{Addition, Attribution, Edit, Run, ShardCommand};
+use dnc_core::command::{Addition, Attribution, BlockEdit, BlockRun, ShardCommand};
 use dnc_core::counts::Counts;
 use dnc_core::ids::{Position, RequestId, VersionId};
 use dnc_core::record::Record;
@@ -53,7 +53,7 @@ pub fn commands() -> Vec<ShardCommand> {
     vec![
         ShardCommand::Suppress(addition()),
         ShardCommand::SuppressMany { request, additions: vec![addition()] },
-        ShardCommand::Release { request, number, registry, tenant, entries: vec![RequestId(5)], removal: removal() },
+        ShardCommand::Unsuppress { request, number, registry, tenant, entries: vec![RequestId(5)], removal: removal() },
         ShardCommand::Verify { request, number, registry, tenant, verified_ms: 9 },
         ShardCommand::Grant { number, exemption: exemption(), force: false },
         ShardCommand::Revoke { request, number, tenant, exemptions: vec![RequestId(5)], removal: removal() },
@@ -63,7 +63,7 @@ pub fn commands() -> Vec<ShardCommand> {
             registry,
             version,
             ancestry: ancestry(),
-            run: Run {
+            run: BlockRun {
                 first: BlockId(1_201_000),
                 last: BlockId(1_201_999),
                 blocks: vec![(BlockId(1_201_555), block(3)), (BlockId(1_201_556), block(700))],
@@ -73,7 +73,7 @@ pub fn commands() -> Vec<ShardCommand> {
             registry,
             version,
             ancestry: ancestry(),
-            edits: vec![Edit { block: BlockId(1_201_555), add: block(2), drop: Block::default() }],
+            edits: vec![BlockEdit { block: BlockId(1_201_555), add: block(2), drop: Block::default() }],
         },
         ShardCommand::Seal { registry, version, ancestry: ancestry() },
         ShardCommand::Drop { registry, version },
@@ -95,7 +95,7 @@ pub fn commands() -> Vec<ShardCommand> {
             by: Attribution { actor: actor(), is_audited: true },
             command: Box::new(ShardCommand::Suppress(addition())),
         },
-        ShardCommand::Record { batch: vec![1, 2], room: 9 },
+        ShardCommand::Record { batch: vec![1, 2], capacity: 9 },
         ShardCommand::Trim { through: Position { term: 2, index: 9 } },
         ShardCommand::SetCell(CellName::AuditHead, Cell { version: 3, bytes: vec![1, 2] }),
         ShardCommand::Publish(feed_entry(number)),

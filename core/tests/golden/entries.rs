@@ -1,8 +1,8 @@
-//! Entries with their details.
+//! Golden test values: a suppression and an exemption, with their protobuf-encoded details.
 
 use std::collections::BTreeMap;
 
-use dnc_core::exemption::{Exemption, Ground};
+use dnc_core::exemption::{Basis, Exemption};
 use dnc_core::ids::RequestId;
 use dnc_core::suppression::{Origin, Scope, Suppression};
 use jiff::civil::date;
@@ -10,7 +10,7 @@ use prost::Message;
 
 use crate::values::TENANT;
 
-/// As `dnc/internal/v1/details.proto` has it.
+/// Mirrors the message in `dnc/internal/v1/details.proto`.
 #[derive(Message)]
 struct SuppressionDetails {
     #[prost(string, tag = "1")]
@@ -27,7 +27,7 @@ struct SuppressionDetails {
     metadata: BTreeMap<String, String>,
 }
 
-/// The same of an exemption.
+/// Mirrors the message in `dnc/internal/v1/details.proto`.
 #[derive(Message)]
 struct ExemptionDetails {
     #[prost(string, tag = "1")]
@@ -72,7 +72,7 @@ pub fn exemption() -> Exemption {
     Exemption {
         id: RequestId(5),
         tenant: TENANT,
-        ground: Ground::Purchase,
+        basis: Basis::Purchase,
         since: date(2026, 10, 1),
         expires_ms: Some(1_900_000_000_000),
         granted_ms: 1_800_000_000_000,

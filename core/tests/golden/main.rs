@@ -1,8 +1,9 @@
-//! What is stored stays readable: each type's bytes as releases wrote them, and as this one writes them.
+//! Golden tests that keep stored data readable: each type's encoding in past releases and in the current code.
 //!
-//! `today.txt` holds what this release writes. A change of it is right if it only adds fields with a default, or variants that wait for
-//! the cluster's level (see `dnc_core::codec`); `DNC_GOLDEN=write cargo test -p dnc-core --test golden` writes it down. Before a
-//! change the file of the last release is kept beside it under that release's name: every file here must open, for good.
+//! `today.txt` contains the current encodings. It may change only by adding fields that have a default, or variants
+//! that are gated on the cluster's feature level (see `dnc_core::codec`). To regenerate it, run
+//! `DNC_GOLDEN=write cargo test -p dnc-core --test golden`. First save the last release's file next to it, under that
+//! release's name. Every file in this directory must remain decodable forever.
 
 mod commands;
 mod entries;
@@ -12,25 +13,25 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::path::{Path, PathBuf};
 
-use dnc_core::codec::{self, CodecError, Stored};
+use dnc_core::codec::{self, CodecError, StoredType};
 use serde::Serialize;
 
-/// Says whether bytes are a certain value.
-type Opens = Box<dyn Fn(&[u8]) -> Result<bool, CodecError>>;
+/// Decodes bytes and returns whether they equal the expected value.
+type DecodeCheck = Box<dyn Fn(&[u8]) -> Result<bool, CodecError>>;
 
-/// A value as this release writes it, and how it is told from bytes of any release.
+/// A value's current encoding, and a check that bytes from any release decode to that value.
 struct Golden {
     bytes: Vec<u8>,
-    opens: Opens,
+    decodes_to_value: DecodeCheck,
 }
 
-fn golden<T: Stored + Serialize + PartialEq + Debug + 'static>(value: T) -> Golden {
+fn golden<T: StoredType + Serialize + PartialEq + Debug + 'static>(value: T) -> Golden {
     let bytes = codec::encode(&value);
-    Golden { bytes, opens: Box::new(move |bytes| Ok(codec::open::<T>(bytes)? == value)) }
+    Golden { bytes, decodes_to_value: Box::new(move |bytes| Ok(codec::decode_stored::<T>(bytes)? == value)) }
 }
 
-fn all() -> BTreeMap<String, Golden> {
-    let mut all = BTreeMap::from([
+fn all_cases() -> BTreeMap<String, Golden> {
+    let mut cases = BTreeMap::from([
         ("catalog".into(), golden(values::catalog())),
         ("catalog-1".into(), golden(values::catalog_1())),
         ("catalog-2".into(), golden(values::catalog_2())),
@@ -41,19 +42,24 @@ fn all() -> BTreeMap<String, Golden> {
         ("kept-exemption".into(), golden((entries::exemption(), Some(commands::removal())))),
         ("counts".into(), golden(commands::counts())),
     ]);
-    all.extend(values::changes().into_iter().zip(1..).map(|(change, at)| (format!("change-{at:02}"), golden(change))));
-    all.extend(
-        commands::commands().into_iter().zip(1..).map(|(change, at)| (format!("command-{at:02}"), golden(change))),
+    cases.extend(
+        values::changes().into_iter().zip(1..).map(|(change, index)| (format!("change-{index:02}"), golden(change))),
     );
-    all
+    cases.extend(
+        commands::commands()
+            .into_iter()
+            .zip(1..)
+            .map(|(change, index)| (format!("command-{index:02}"), golden(change))),
+    );
+    cases
 }
 
-fn folder() -> PathBuf {
+fn golden_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden")
 }
 
-/// The names and bytes of a file.
-fn read(path: &Path) -> BTreeMap<String, Vec<u8>> {
+/// Parses a golden file into the bytes of each named value.
+fn read_golden_file(path: &Path) -> BTreeMap<String, Vec<u8>> {
     let text = std::fs::read_to_string(path).expect("a file of golden bytes");
     let byte = |pair: &[u8]| u8::from_str_radix(std::str::from_utf8(pair).expect("ASCII"), 16).expect("hexadecimal");
     text.lines()
@@ -65,38 +71,39 @@ fn read(path: &Path) -> BTreeMap<String, Vec<u8>> {
 }
 
 #[test]
-fn every_type_is_written_as_it_was() {
-    let path = folder().join("today.txt");
-    if std::env::var_os("DNC_GOLDEN").is_some_and(|what| what == "write") {
+fn encodings_match_golden_file() {
+    let path = golden_dir().join("today.txt");
+    if std::env::var_os("DNC_GOLDEN").is_some_and(|mode| mode == "write") {
         let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
-        let lines = all().iter().map(|(name, golden)| format!("{name} {}\n", hex(&golden.bytes))).collect::<String>();
+        let lines =
+            all_cases().iter().map(|(name, golden)| format!("{name} {}\n", hex(&golden.bytes))).collect::<String>();
         std::fs::write(&path, lines).expect("written");
     }
-    let known = read(&path);
-    for (name, golden) in all() {
+    let expected = read_golden_file(&path);
+    for (name, golden) in all_cases() {
         assert!(
-            known.get(&name) == Some(&golden.bytes),
-            "{name} is written otherwise than {} says: may releases that know the old form read the new one, and the other way \
-             round? The top of this test says what to do",
+            expected.get(&name) == Some(&golden.bytes),
+            "the encoding of {name} differs from {}. Can older releases read the new form, and vice \
+             versa? See the instructions at the top of this file",
             path.display()
         );
     }
 }
 
 #[test]
-fn what_releases_wrote_opens_as_the_same_value() {
-    let all = all();
+fn released_encodings_decode_to_the_same_values() {
+    let cases = all_cases();
     let mut files = 0;
-    for entry in std::fs::read_dir(folder()).expect("the folder of golden bytes") {
+    for entry in std::fs::read_dir(golden_dir()).expect("the golden directory") {
         let path = entry.expect("an entry").path();
-        if path.extension().is_none_or(|kind| kind != "txt") {
+        if path.extension().is_none_or(|extension| extension != "txt") {
             continue;
         }
         files += 1;
-        for (name, bytes) in read(&path) {
-            let opened = (all.get(&name).expect("a value of that name").opens)(&bytes);
-            assert!(matches!(opened, Ok(true)), "{name} of {}: {opened:?}", path.display());
+        for (name, bytes) in read_golden_file(&path) {
+            let result = (cases.get(&name).expect("a value of that name").decodes_to_value)(&bytes);
+            assert!(matches!(result, Ok(true)), "{name} of {}: {result:?}", path.display());
         }
     }
-    assert!(files > 1, "today's and those of the releases before");
+    assert!(files > 1, "expected today.txt and at least one earlier release's file");
 }

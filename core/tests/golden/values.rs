@@ -1,28 +1,29 @@
-//! One value of each type that the catalog stores, with something in every field, and of each variant.
+//! Golden test values for each type and variant that the catalog stores, with their fields populated.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use dnc_core::access::{KeyId, KeyRecord, Keys, Role};
 use dnc_core::area::Area;
-use dnc_core::audit::{Actor, Audit, OpenLog, Policy, Recording, Waiting};
+use dnc_core::audit::{Actor, AuditState, OpenLog, RecordingMode, TenantAuditPolicy, UnarchivedChange};
 use dnc_core::catalog::{
-    Catalog, Change, Duty, Founding, Lineage, Move, Moves, NewRegistry, NextIds, Node, NodeAddresses, PastPlan, Plan,
-    Purpose, Recoveries, Recovery, Repair, RestorePart, Restored, Restoring, ShardMap, Survivor,
+    BootstrapConfig, Catalog, Change, Lineage, Move, NewRegistry, NextIds, Node, NodeAddresses, NodeMode, PastPlan,
+    PendingRestore, Plan, PlanInfo, RebalanceState, Recoveries, Recovery, RepairState, RestorePart, RestoreRecord,
+    ShardMap, Survivor,
 };
-use dnc_core::exemption::Months;
-use dnc_core::feed::{FeedEntry, Item, OptOutChange, OptOutState, Violation};
+use dnc_core::exemption::RelationshipMonths;
+use dnc_core::feed::{FeedEntry, FeedItem, OptOutChange, OptOutState, Violation};
 use dnc_core::ids::{Position, RegistryId, RequestId, ShardId, TenantId, VersionId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::registry::Format;
 use dnc_core::registry::{
-    Claim, Content, Coverage, Extent, Fetch, Guard, LoadReport, Outcome, Reading, Registry, RegistryKind, Schedule,
-    SealedKey, Settings, Source, SyncRecord, SyncState, Trigger, Version, VersionState, Waiver,
+    Claim, Content, Coverage, CoverageUnion, FetchSettings, Guard, LoadReport, Outcome, ParseSettings, Registry,
+    RegistryKind, Schedule, SealedKey, Settings, Source, SyncRecord, SyncState, Trigger, Version, VersionState, Waiver,
 };
 use dnc_core::release::Release;
 use dnc_core::rule::{Pattern, Rule};
 use dnc_core::shared_map::SharedMap;
-use dnc_core::tenant::{AreaSet, Holds, Requires, Tenant, Terms};
+use dnc_core::tenant::{AreaSet, ListTerms, RequiredCoverage, Subscriptions, Tenant};
 use dnc_core::webhook::{Direction, EventFilter, Inbound, Outbound, Provider, Webhook};
 use jiff::civil::date;
 
@@ -41,19 +42,19 @@ fn addresses() -> NodeAddresses {
     NodeAddresses { service: "a:7520".into(), raft: "a:7521".into() }
 }
 
-fn founding() -> Founding {
-    Founding { cluster: u128::MAX - 1, log_key: [200; 32], shards: 2, replication: 3, initial_nodes: 3 }
+fn bootstrap_config() -> BootstrapConfig {
+    BootstrapConfig { cluster: u128::MAX - 1, log_key: [200; 32], shards: 2, replication: 3, initial_nodes: 3 }
 }
 
-fn purpose() -> Purpose {
-    Purpose { why: "drain node 3".into(), throttle: 20_000_000, made_ms: 1_800_000_000_000 }
+fn plan_info() -> PlanInfo {
+    PlanInfo { reason: "drain node 3".into(), throttle: 20_000_000, made_ms: 1_800_000_000_000 }
 }
 
-fn step() -> Move {
+fn replica_move() -> Move {
     Move { shard: ShardId(1), to: 4, from: 3 }
 }
 
-fn map() -> ShardMap {
+fn shard_map() -> ShardMap {
     ShardMap { replicas: vec![vec![1, 2, 3], vec![2, 3, 300]] }
 }
 
@@ -69,8 +70,8 @@ fn settings() -> Settings {
         max_age_days: 31,
         keep_versions: 3,
         guard: Guard { shrink_percent: Some(10), growth_percent: None },
-        exemption_months: Months { purchase: 12, inquiry: 3 },
-        reading: Reading {
+        exemption_months: RelationshipMonths { purchase: 12, inquiry: 3 },
+        reading: ParseSettings {
             format: Some(Format::FtcFlat),
             mapping: "{}".into(),
             csv_column: "phone".into(),
@@ -79,7 +80,7 @@ fn settings() -> Settings {
             names: None,
             covers: None,
         },
-        fetch: Some(Fetch {
+        fetch: Some(FetchSettings {
             url: "s3://lists/tx".into(),
             lookup_url: "https://lists.example/{number}".into(),
             key: Some(SealedKey { nonce: [9; 12], ciphertext: vec![1, 2, 255] }),
@@ -121,7 +122,7 @@ fn claim() -> Claim {
     Claim { sync: 1 << 100, router: "r:7480".into(), since_ms: 1, until_ms: 5 }
 }
 
-fn record() -> SyncRecord {
+fn sync_record() -> SyncRecord {
     SyncRecord {
         sync: u128::MAX,
         trigger: Trigger::Schedule,
@@ -164,23 +165,26 @@ fn registry() -> Registry {
         created_ms: 4,
         active: Some(VersionId(9)),
         previous: Some(VersionId(8)),
-        summoned: Some(VersionId(10)),
+        preloading: Some(VersionId(10)),
         versions: versions.into_iter().map(|version| (version.id, version)).collect(),
         sync: SyncState {
             claim: Some(claim()),
             next_ms: Some(9),
-            history: [record()].into(),
+            history: [sync_record()].into(),
             revisions: [].into(),
             expiry: None,
         },
-        given_up: Extent::default(),
+        discarded_coverage: CoverageUnion::default(),
     }
 }
 
-fn terms() -> Terms {
-    let some =
+fn terms() -> ListTerms {
+    let areas_by_registry =
         BTreeMap::from([(REGISTRY, AreaSet::These(BTreeSet::from([area("201")]))), (RegistryId(8), AreaSet::All)]);
-    Terms { holds: Holds::These(some.clone()), requires: Requires { federal: true, registries: some } }
+    ListTerms {
+        subscriptions: Subscriptions::These(areas_by_registry.clone()),
+        requires: RequiredCoverage { federal: true, registries: areas_by_registry },
+    }
 }
 
 fn tenant() -> Tenant {
@@ -208,16 +212,16 @@ fn rules() -> SharedMap<RequestId, Arc<Rule>> {
     (1..).zip(patterns).map(|(id, pattern)| (RequestId(id), Arc::new(rule(id, pattern)))).collect()
 }
 
-fn next() -> NextIds {
+fn next_ids() -> NextIds {
     NextIds { node: 300, registry: 8, version: 11, tenant: 3 }
 }
 
-fn restored() -> Restored {
-    Restored {
+fn restore_record() -> RestoreRecord {
+    RestoreRecord {
         backup: RequestId(6),
         cluster: 7,
         revision: 8,
-        next: next(),
+        next: next_ids(),
         at_ms: 9,
         unconfirmed: false,
         details: None,
@@ -226,27 +230,31 @@ fn restored() -> Restored {
 
 pub fn catalog() -> Catalog {
     let node =
-        Node { id: 300, incarnation: u128::MAX, addresses: addresses(), zone: "b".into(), runs: Release::default() };
+        Node { id: 300, incarnation: u128::MAX, addresses: addresses(), zone: "b".into(), release: Release::default() };
     let plan = Plan {
         id: RequestId(5),
-        purpose: purpose(),
+        purpose: plan_info(),
         since: 40,
-        left: vec![step()],
+        remaining: vec![replica_move()],
         done: 1,
         dropped: 2,
         cancelled: true,
     };
-    let past = PastPlan { id: RequestId(4), purpose: purpose(), done: 3, dropped: 0, ended_ms: 8 };
-    let moves = Moves {
+    let past = PastPlan { id: RequestId(4), purpose: plan_info(), done: 3, dropped: 0, ended_ms: 8 };
+    let moves = RebalanceState {
         plan: Some(plan),
         past: vec![past],
         moved: BTreeSet::from([ShardId(1)]),
-        duties: BTreeMap::from([(1, Duty::Serving), (2, Duty::Draining), (3, Duty::Lost)]),
-        repairs: BTreeMap::from([(1, Repair::Waiting), (2, Repair::Granted), (3, Repair::Succeeded(300))]),
+        node_modes: BTreeMap::from([(1, NodeMode::Serving), (2, NodeMode::Draining), (3, NodeMode::Lost)]),
+        repairs: BTreeMap::from([
+            (1, RepairState::Waiting),
+            (2, RepairState::Granted),
+            (3, RepairState::Succeeded(300)),
+        ]),
     };
     let recovery = Recovery {
         id: RequestId(2),
-        why: "two disks".into(),
+        reason: "two disks".into(),
         at_ms: 3,
         revision: 30,
         lost: BTreeMap::from([(9, u128::MAX)]),
@@ -255,21 +263,21 @@ pub fn catalog() -> Catalog {
     Catalog {
         revision: 41,
         view_revision: 39,
-        founding: Some(founding()),
+        bootstrap: Some(bootstrap_config()),
         nodes: BTreeMap::from([(300, node)]),
-        shard_map: map(),
+        shard_map: shard_map(),
         moves,
         registries: BTreeMap::from([(REGISTRY, registry())]),
         tenants: [tenant()].into_iter().collect(),
         rules: rules(),
-        next: next(),
-        restoring: Some(Box::new(Restoring {
+        next: next_ids(),
+        restoring: Some(Box::new(PendingRestore {
             backup: RequestId(6),
             tenants: [tenant()].into_iter().collect(),
             registries: BTreeMap::from([(REGISTRY, registry())]),
             rules: rules(),
         })),
-        restored: Some(restored()),
+        restored: Some(restore_record()),
         recoveries: Recoveries {
             past: vec![recovery],
             lineages: BTreeMap::from([(ShardId(1), Lineage { generation: 1, survivor: 2 })]),
@@ -279,15 +287,17 @@ pub fn catalog() -> Catalog {
     }
 }
 
-/// The same with what came with feature level 4.
+/// Extends [`catalog_2`] with the fields added at feature level 4.
 pub fn catalog_4() -> Catalog {
-    let waiting = Waiting { revision: 41, by: Some(actor()), tenant: Some(TENANT), change: Change::ConfirmRestore };
-    let audit = Audit {
+    let unarchived =
+        UnarchivedChange { revision: 41, by: Some(actor()), tenant: Some(TENANT), change: Change::ConfirmRestore };
+    let audit = AuditState {
         log: Some(OpenLog { key: "log+1+k".into(), since: 40 }),
-        waiting: [(41, Arc::new(waiting))].into_iter().collect(),
+        waiting: [(41, Arc::new(unarchived))].into_iter().collect(),
     };
     let rollout = "shadow".parse().into_iter().map(|stage| (RegistryId(1), stage)).collect();
-    let tenant = Tenant { audit: policy(), rollout, webhooks: [("crm".into(), *webhook(true))].into(), ..tenant() };
+    let tenant =
+        Tenant { audit: audit_policy(), rollout, webhooks: [("crm".into(), *webhook(true))].into(), ..tenant() };
     let mut catalog = Catalog { level: 4, audit, tenants: [tenant].into_iter().collect(), ..catalog_2() };
     catalog.registries.values_mut().for_each(|registry| registry.sync.revisions.push_back(39));
     catalog
@@ -295,7 +305,7 @@ pub fn catalog_4() -> Catalog {
 
 fn webhook(is_outbound: bool) -> Box<Webhook> {
     let secret = SealedKey { nonce: [3; 12], ciphertext: vec![4, 5] };
-    let [event_types, phone_patterns, providers, severities] = ["t", "p", "r", "s"].map(|word| vec![word.into()]);
+    let [event_types, phone_patterns, providers, severities] = ["t", "p", "r", "s"].map(|value| vec![value.into()]);
     let direction = match is_outbound {
         true => Direction::Outbound(Outbound {
             options: Default::default(),
@@ -331,7 +341,11 @@ pub fn feed_entry(number: PhoneNumber) -> FeedEntry {
     let violation = Violation { id, tenant, number, at_ms: 4, stopped: true, verdict, reasons, registries, call_id };
     FeedEntry {
         at_ms: 5,
-        items: vec![Item::OptOuts(change, vec![(number, id)]), Item::Violation(violation), Item::Dropped(tenant, 3)],
+        items: vec![
+            FeedItem::OptOuts(change, vec![(number, id)]),
+            FeedItem::Violation(violation),
+            FeedItem::Dropped(tenant, 3),
+        ],
     }
 }
 
@@ -339,9 +353,9 @@ pub fn actor() -> Actor {
     Actor { key: "ops 9".into(), router: "r:7400".into(), at_ms: 5 }
 }
 
-fn policy() -> Policy {
-    Policy {
-        recording: Recording::Strict,
+fn audit_policy() -> TenantAuditPolicy {
+    TenantAuditPolicy {
+        recording: RecordingMode::Strict,
         keep_checks: 1,
         keep_changes: 2,
         keep_calls: 3,
@@ -349,7 +363,7 @@ fn policy() -> Policy {
     }
 }
 
-/// The same with what came with feature level 2.
+/// Extends [`catalog_1`] with the fields added at feature level 2.
 pub fn catalog_2() -> Catalog {
     let keys = Keys { revision: 40, all: [(KeyId(9), Arc::new(key()))].into_iter().collect(), inherited: Vec::new() };
     Catalog { level: 2, keys, ..catalog_1() }
@@ -369,12 +383,12 @@ fn key() -> KeyRecord {
     }
 }
 
-/// The same with what came with feature level 1.
+/// Extends [`catalog`] with the fields added at feature level 1.
 pub fn catalog_1() -> Catalog {
     let mut catalog = Catalog { level: 1, level_held_at: Some(2), ..catalog() };
-    catalog.nodes.values_mut().for_each(|node| node.runs = release());
+    catalog.nodes.values_mut().for_each(|node| node.release = release());
     for registry in catalog.registries.values_mut() {
-        registry.given_up = Extent { everywhere: true, areas: BTreeSet::from([area("202")]) };
+        registry.discarded_coverage = CoverageUnion { everywhere: true, areas: BTreeSet::from([area("202")]) };
         let waiver = |areas| Waiver { areas, except: BTreeSet::from([area("201")]), because: "no calls there".into() };
         registry.settings.waivers = vec![waiver(AreaSet::All), waiver(AreaSet::These(BTreeSet::from([area("+44")])))];
     }
@@ -389,18 +403,23 @@ pub fn changes() -> Vec<Change> {
     let (registry, version, now_ms) = (REGISTRY, VersionId(9), 5);
     let zone = || String::from("b");
     vec![
-        Change::Found(founding()),
-        Change::RegisterNode { incarnation: 1 << 90, addresses: addresses(), zone: zone(), runs: Default::default() },
-        Change::PlaceShards(map()),
-        Change::SetDuty { node: 3, duty: Duty::Draining },
+        Change::Bootstrap(bootstrap_config()),
+        Change::RegisterNode {
+            incarnation: 1 << 90,
+            addresses: addresses(),
+            zone: zone(),
+            release: Default::default(),
+        },
+        Change::PlaceShards(shard_map()),
+        Change::SetNodeMode { node: 3, mode: NodeMode::Draining },
         Change::RetireNode { node: 3 },
-        Change::AdoptPlan { id: RequestId(5), purpose: purpose(), moves: vec![step()] },
-        Change::FinishMove { plan: RequestId(5), step: step(), now_ms },
-        Change::DropMove { plan: RequestId(5), step: step(), now_ms },
+        Change::AdoptPlan { id: RequestId(5), purpose: plan_info(), moves: vec![replica_move()] },
+        Change::FinishMove { plan: RequestId(5), step: replica_move(), now_ms },
+        Change::DropMove { plan: RequestId(5), step: replica_move(), now_ms },
         Change::CancelPlan { id: RequestId(5) },
         Change::ReportDamage { incarnation: 7 },
         Change::GrantRepair { node: 3 },
-        Change::Succeed { damaged: 7, incarnation: 8 },
+        Change::RecordSuccessor { damaged: 7, incarnation: 8 },
         Change::CreateRegistry(NewRegistry {
             name: "tx".into(),
             kind: RegistryKind::State,
@@ -413,35 +432,35 @@ pub fn changes() -> Vec<Change> {
         Change::BeginVersion { registry, load: 1 << 70, now_ms },
         Change::SealVersion { registry, version, content: content(Coverage::Everywhere(source())) },
         Change::Activate { registry, version, from: Some(VersionId(8)), now_ms },
-        Change::Summon { registry, version: None },
+        Change::Preload { registry, version: None },
         Change::Discard { registry, version },
         Change::Forget { registry, versions: BTreeSet::from([version]), holding: BTreeSet::from([VersionId(8)]) },
-        Change::CreateTenant { name: "acme".into(), terms: Terms::everything() },
+        Change::CreateTenant { name: "acme".into(), terms: ListTerms::everything() },
         Change::UpdateTenant { tenant: TENANT, edition: 4, terms: terms() },
         Change::AddRule(rule(9, Pattern::Prefix(201_555))),
         Change::RemoveRule { rule: RequestId(9) },
         Change::ClaimSync { registry, claim: claim() },
-        Change::EndSync { registry, record: record(), next_ms: Some(9) },
+        Change::EndSync { registry, record: sync_record(), next_ms: Some(9) },
         Change::ScheduleSync { registry, next_ms: 9 },
         Change::BeginRestore { backup: RequestId(6) },
         Change::RestorePart { backup: RequestId(6), part: RestorePart::Tenant(tenant()) },
         Change::RestorePart { backup: RequestId(6), part: RestorePart::Registry(Box::new(self::registry())) },
         Change::RestorePart { backup: RequestId(6), part: RestorePart::Rule(rule(9, Pattern::Exchange(555))) },
-        Change::FinishRestore(restored()),
+        Change::FinishRestore(restore_record()),
         Change::Read,
         Change::Recover {
             id: RequestId(2),
-            why: "two disks".into(),
+            reason: "two disks".into(),
             lost: BTreeSet::from([9]),
             shards: vec![survivor()],
             now_ms,
         },
-        Change::Announce { node: 3, incarnation: 7, addresses: addresses(), zone: zone(), runs: Default::default() },
-        Change::RegisterNode { incarnation: 7, addresses: addresses(), zone: zone(), runs: release() },
-        Change::Announce { node: 3, incarnation: 7, addresses: addresses(), zone: zone(), runs: release() },
+        Change::Announce { node: 3, incarnation: 7, addresses: addresses(), zone: zone(), release: Default::default() },
+        Change::RegisterNode { incarnation: 7, addresses: addresses(), zone: zone(), release: release() },
+        Change::Announce { node: 3, incarnation: 7, addresses: addresses(), zone: zone(), release: release() },
         Change::RaiseLevel { to: 1 },
         Change::HoldLevel { at: Some(1) },
-        Change::FinishRestore(Restored { unconfirmed: true, ..restored() }),
+        Change::FinishRestore(RestoreRecord { unconfirmed: true, ..restore_record() }),
         Change::ConfirmRestore,
         Change::CreateKey(key()),
         Change::RotateKey { key: KeyId(9), ends_ms: 7, successor: key() },
@@ -449,7 +468,7 @@ pub fn changes() -> Vec<Change> {
         Change::Audited { by: actor(), change: Box::new(Change::CloseAudit) },
         Change::OpenAudit { key: "log+1+k".into() },
         Change::Archived { through: 40 },
-        Change::SetAuditPolicy { tenant: TENANT, edition: 4, policy: policy() },
+        Change::SetAuditPolicy { tenant: TENANT, edition: 4, policy: audit_policy() },
         Change::SetRollout { tenant: TENANT, registry: RegistryId(1), stage: "10".parse().ok() },
         Change::SetWebhook { tenant: TENANT, name: "crm".into(), webhook: webhook(true) },
         Change::SetWebhook { tenant: TENANT, name: "sms".into(), webhook: webhook(false) },
@@ -458,21 +477,21 @@ pub fn changes() -> Vec<Change> {
             tenant: TENANT,
             edition: Some(4),
             terms: Some(terms()),
-            audit: Some(policy()),
+            audit: Some(audit_policy()),
             rollout: [(RegistryId(1), "10".parse().ok()), (RegistryId(2), None)].into(),
             options: Some(options()),
         })),
         Change::ObserveClock { now_ms, confirm: true },
-        Change::AwaitRestore { cluster: 1 << 70, clue: dnc_core::catalog::Clue::Archive },
+        Change::AwaitRestore { cluster: 1 << 70, clue: dnc_core::catalog::PredecessorClue::Archive },
         Change::StartFresh,
         Change::RestoreKeys { hmac_keys: vec![[3; 32]], keys: vec![key()] },
-        Change::FinishRestore(Restored {
+        Change::FinishRestore(RestoreRecord {
             details: Some(dnc_core::catalog::RestoreDetails {
                 backup: RequestId(5),
                 complete_through_ms: 8,
                 replaced: [4].into(),
             }),
-            ..restored()
+            ..restore_record()
         }),
         Change::NoteExpiry {
             registry,
@@ -507,13 +526,13 @@ fn options() -> dnc_core::tenant::TenantOptions {
 
 fn policies() -> dnc_core::policy::PolicySettings {
     use dnc_core::policy::*;
-    let (place, effective) = ("US-LA".parse().expect("a state"), Some(jiff::civil::date(2026, 12, 1)));
+    let (jurisdiction, effective) = ("US-LA".parse().expect("a state"), Some(jiff::civil::date(2026, 12, 1)));
     let (window, holidays) = (Window::parse("window", "9-20").expect("a window"), Some(Window::CLOSED));
     let defaults = CallProfile::parse("text", "informational", "ai_voice").expect("a profile");
     let (purpose, technology, line_type) = (Purpose::Marketing, Technology::Autodialer, LineType::Landline);
     let rules = CustomRules {
         hours: vec![HoursRule {
-            place,
+            place: jurisdiction,
             effective,
             automated_only: true,
             weekdays: window,
@@ -530,7 +549,12 @@ fn policies() -> dnc_core::policy::PolicySettings {
             required: Consent::Written,
             citation: "b".into(),
         }],
-        closures: vec![Closure { place, start: jiff::Timestamp::UNIX_EPOCH, end: None, reason: "storm".into() }],
+        closures: vec![Closure {
+            place: jurisdiction,
+            start: jiff::Timestamp::UNIX_EPOCH,
+            end: None,
+            reason: "storm".into(),
+        }],
     };
     let campaigns = [("fall".into(), ("Fall".into(), defaults))].into();
     PolicySettings { hours: Mode::Enforce, consent: Mode::Off, defaults, campaigns, rules }

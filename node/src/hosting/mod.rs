@@ -1,7 +1,7 @@
-//! Which replicas run here: those that the catalog places on this node, or that are on their way to it.
+//! Runs the replicas that the catalog (the cluster metadata) places on this node or is moving to it.
 //!
-//! Each has a task of its own that starts it, watches over it, and starts it again when it has failed
-//! ([`supervise`]). This room keeps those tasks alive, says what must be resident, and when the node is ready.
+//! Each replica has a task that starts it, monitors it and restarts it after a failure ([`supervise`]). This module
+//! keeps those tasks running, tells replicas which list versions to keep in memory, and reports when the node is ready.
 
 mod placements;
 mod replicas;
@@ -19,7 +19,7 @@ use arc_swap::{ArcSwap, Guard};
 use dnc_consensus::{GroupId, Host, HostError, StoreError};
 use dnc_core::catalog::Catalog;
 use dnc_core::ids::{NodeId, ShardId};
-use dnc_meta_client::{CatalogCache, heavily};
+use dnc_meta_client::{CatalogCache, run_blocking};
 use dnc_planted::Bug;
 use parking_lot::RwLock;
 use tokio::sync::{Semaphore, watch};
@@ -29,24 +29,24 @@ use tokio_util::sync::CancellationToken;
 
 use self::placements::Placements;
 use self::replicas::Slot;
-pub use self::replicas::{Replica, Running};
+pub use self::replicas::{Replica, RunningReplicas};
 use self::residency::Residency;
-pub use self::residency::wanted;
-use self::supervise::ReplicaStarter;
+pub use self::residency::wanted_versions;
+use self::supervise::Supervisor;
 
-/// How often it is looked at whether all is as it should be.
-const TICK: Duration = Duration::from_millis(250);
+/// How often the running replicas are reconciled with the catalog.
+const RECONCILE_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Time for a replica to be discarded before other things are seen to.
-const DISCARD: Duration = Duration::from_secs(1);
+/// How long to wait for a replica to be deleted before moving on to other work.
+const DISCARD_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Replicas that read their state at a time.
-const STARTS_AT_ONCE: usize = 64;
+/// Maximum number of replicas that load their state concurrently.
+const MAX_CONCURRENT_STARTS: usize = 64;
 
-/// A replica that could not be started so often does not keep the node from being ready: waiting brings nothing more.
-const TRIES: u32 = 3;
+/// After this many failures, a replica no longer delays the node's readiness, because waiting longer would not help.
+const MAX_FAILURES_BEFORE_READY: u32 = 3;
 
-/// The replicas that run here.
+/// The set of replicas hosted on this node.
 #[derive(Clone, Default)]
 pub struct Hosting {
     inner: Arc<Inner>,
@@ -55,31 +55,31 @@ pub struct Hosting {
 #[derive(Default)]
 struct Inner {
     slots: RwLock<BTreeMap<ShardId, Slot>>,
-    /// The replicas of the slots once more, for checks: these ask for every shard each time, and take no lock.
-    running: ArcSwap<Running>,
-    /// Counts the replicas that were started: a new one may not know which versions must be resident.
-    started: AtomicU64,
+    /// A lock-free copy of the running replicas in `slots`. Checks read it for every shard of every request.
+    running: ArcSwap<RunningReplicas>,
+    /// Counts replica starts, because a new replica may not know yet which versions to keep in memory.
+    start_count: AtomicU64,
 }
 
-/// What takes care of a replica.
+/// A handle to the task that supervises a replica.
 struct SupervisedReplica {
     shard: ShardId,
-    /// Cancelled when the replica is not to be here any more.
-    leave: CancellationToken,
+    /// Canceled when the replica must leave this node.
+    cancel: CancellationToken,
 }
 
-/// The replicas that run here, as the task sees them that keeps them in step with the catalog.
-struct Following {
-    tender: ReplicaStarter,
-    /// Read at the first look.
+/// The state of the task that reconciles local replicas with the catalog.
+struct Reconciler {
+    supervisor: Supervisor,
+    /// Loaded in the first pass.
     placements: Option<Placements>,
     tasks: JoinSet<()>,
-    tended: HashMap<Id, SupervisedReplica>,
+    supervised: HashMap<Id, SupervisedReplica>,
 }
 
-/// Why a node is not in step with the catalog.
+/// A failure to reconcile local replicas with the catalog.
 #[derive(Debug, thiserror::Error)]
-enum FollowError {
+enum ReconcileError {
     #[error("failed to record which replicas are placed on this node")]
     Placements(#[from] StoreError),
     #[error("failed to delete a replica that has moved to another node")]
@@ -89,50 +89,53 @@ enum FollowError {
 // === impl Hosting ===
 
 impl Hosting {
-    /// A replica that runs here.
+    /// Returns the running replica of `shard`, if any.
     pub fn replica(&self, shard: ShardId) -> Option<Replica> {
         self.running().get(shard).cloned()
     }
 
-    /// All of them, as they are now. Of one that has stopped or moved away since, what is read does not count ([`Replica::is_asked`]).
-    pub fn running(&self) -> Guard<Arc<Running>> {
+    /// Returns a snapshot of the running replicas. Data read from one that has since stopped or moved away must be
+    /// discarded ([`Replica::is_serving`]).
+    pub fn running(&self) -> Guard<Arc<RunningReplicas>> {
         self.inner.running.load()
     }
 
-    /// All replicas that run here.
+    /// Returns all running replicas.
     pub fn all(&self) -> Vec<Replica> {
         self.inner.slots.read().values().filter_map(|slot| slot.replica.clone()).collect()
     }
 
-    /// Forgets all replicas, and closes the store with them, once they are stopped. Whoever was cut off from the node may keep its
-    /// service for a while longer.
-    pub fn forget_all(&self) {
-        self.change(BTreeMap::clear);
+    /// Drops all replicas, which closes the store once they have stopped. This is explicit because an unreachable
+    /// client's connection can keep the service alive for a while.
+    pub fn clear(&self) {
+        self.update_slots(BTreeMap::clear);
     }
 
-    /// Changes which replicas run here.
-    fn change<T>(&self, change: impl FnOnce(&mut BTreeMap<ShardId, Slot>) -> T) -> T {
+    /// Applies `change` to the slots and republishes the lock-free copy.
+    fn update_slots<T>(&self, change: impl FnOnce(&mut BTreeMap<ShardId, Slot>) -> T) -> T {
         let mut slots = self.inner.slots.write();
-        let changed = change(&mut slots);
-        self.inner.running.store(Arc::new(Running::of(&slots)));
-        changed
+        let result = change(&mut slots);
+        self.inner.running.store(Arc::new(RunningReplicas::from_slots(&slots)));
+        result
     }
 
-    /// Revision of the catalog that placed a replica here.
-    pub fn placed(&self, shard: ShardId) -> u64 {
-        self.inner.slots.read().get(&shard).map_or(0, |slot| slot.placed)
+    /// The catalog revision that placed a replica of `shard` on this node, or 0 if there is none.
+    pub fn placed_revision(&self, shard: ShardId) -> u64 {
+        self.inner.slots.read().get(&shard).map_or(0, |slot| slot.placed_revision)
     }
 
-    /// The shards of which a replica is placed here that has failed and does not run.
+    /// The shards whose local replica has failed and is not running.
     pub fn failed(&self) -> Vec<ShardId> {
         let slots = self.inner.slots.read();
         slots.iter().filter(|(_, slot)| slot.replica.is_none() && slot.failures > 0).map(|(shard, _)| *shard).collect()
     }
 
-    /// Runs what the catalog places here, gives up what it does not place here any more, and keeps resident what checks
-    /// may ask for, for as long as the node runs. `ready` becomes true once every replica that checks may need here runs
-    /// or has failed repeatedly (then it is among [`Self::failed`]), and one at least runs.
-    pub async fn follow(
+    /// Until the node stops, starts the replicas that the catalog places on this node, deletes the others, and keeps
+    /// the list versions that checks may need in memory.
+    ///
+    /// `ready` becomes true once at least one replica runs, and every replica that checks may need either runs or has
+    /// failed repeatedly (see [`Self::failed`]).
+    pub async fn reconcile_loop(
         self,
         host: Host,
         node: NodeId,
@@ -140,46 +143,50 @@ impl Hosting {
         ready: watch::Sender<bool>,
         stop: CancellationToken,
     ) {
-        let mut following = Following {
-            tender: ReplicaStarter {
+        let mut reconciler = Reconciler {
+            supervisor: Supervisor {
                 hosting: self.clone(),
                 host,
                 node,
                 cache: cache.clone(),
-                starts: Arc::new(Semaphore::new(STARTS_AT_ONCE)),
+                start_permits: Arc::new(Semaphore::new(MAX_CONCURRENT_STARTS)),
             },
             placements: None,
             tasks: JoinSet::new(),
-            tended: HashMap::new(),
+            supervised: HashMap::new(),
         };
-        let mut changed = cache.subscribe();
+        let mut updates = cache.subscribe();
         let mut residency = Residency::default();
         let mut was_ready = false;
-        let mut failing = String::new();
-        let mut ticks = interval(TICK);
+        let mut last_error = String::new();
+        let mut ticks = interval(RECONCILE_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
                 () = stop.cancelled() => return,
-                more = changed.changed() => if more.is_err() { return },
-                Some(ended) = following.tasks.join_next_with_id() => following.ended(ended),
+                update = updates.changed() => if update.is_err() { return },
+                Some(exit) = reconciler.tasks.join_next_with_id() => reconciler.on_task_exit(exit),
                 _ = ticks.tick() => {}
             }
-            let known = cache.get();
-            let hosted = known.catalog.hosted_by(node);
-            let failed = following.follow(&known.catalog, &hosted).await.err().map_or_else(String::new, |e| chain(&e));
-            if failed != failing && !failed.is_empty() {
-                tracing::error!(error = failed, "failed to apply the catalog's replica placement; retrying");
+            let snapshot = cache.get();
+            let hosted = snapshot.catalog.hosted_by(node);
+            let error = reconciler
+                .reconcile(&snapshot.catalog, &hosted)
+                .await
+                .err()
+                .map_or_else(String::new, |e| error_chain(&e));
+            if error != last_error && !error.is_empty() {
+                tracing::error!(error, "failed to apply the catalog's replica placement; retrying");
             }
-            failing = failed;
-            following
-                .tender
+            last_error = error;
+            reconciler
+                .supervisor
                 .host
-                .throttle_snapshots(known.catalog.moves.plan.as_ref().map_or(0, |plan| plan.purpose.throttle));
-            residency.make(&self, &known.catalog).await;
-            let needed: Vec<ShardId> = known.catalog.shard_map.shards_of(node).collect();
-            if !was_ready && !known.catalog.shard_map.replicas.is_empty() && self.is_ready(&needed) {
-                // Once: a node that is about to stop says that it is not any more.
+                .throttle_snapshots(snapshot.catalog.moves.plan.as_ref().map_or(0, |plan| plan.purpose.throttle));
+            residency.update(&self, &snapshot.catalog).await;
+            let needed: Vec<ShardId> = snapshot.catalog.shard_map.shards_of(node).collect();
+            if !was_ready && !snapshot.catalog.shard_map.replicas.is_empty() && self.is_ready(&needed) {
+                // Set only once, so that it does not override the "not ready" of a node that is shutting down.
                 was_ready = true;
                 ready.send_replace(true);
             }
@@ -188,46 +195,47 @@ impl Hosting {
 
     fn is_ready(&self, placed: &[ShardId]) -> bool {
         let slots = self.inner.slots.read();
-        let well = |slot: &Slot| slot.replica.is_some() && slot.founded;
-        let settled = |shard| slots.get(shard).is_some_and(|slot| well(slot) || slot.failures >= TRIES);
-        placed.iter().all(settled) && (placed.is_empty() || slots.values().any(well))
+        let is_healthy = |slot: &Slot| slot.replica.is_some() && slot.initialized;
+        let is_up_or_failed =
+            |shard| slots.get(shard).is_some_and(|slot| is_healthy(slot) || slot.failures >= MAX_FAILURES_BEFORE_READY);
+        placed.iter().all(is_up_or_failed) && (placed.is_empty() || slots.values().any(is_healthy))
     }
 
-    fn set_placed(&self, shard: ShardId, revision: u64) {
-        self.inner.slots.write().entry(shard).or_default().placed = revision;
+    fn set_placed_revision(&self, shard: ShardId, revision: u64) {
+        self.inner.slots.write().entry(shard).or_default().placed_revision = revision;
     }
 
-    /// A replica is not asked any more, because it stops.
-    fn leaves(&self, shard: ShardId) {
-        self.change(|slots| slots.get_mut(&shard).map(Slot::clear));
+    /// Stops routing requests to a replica that is about to stop.
+    fn stop_serving(&self, shard: ShardId) {
+        self.update_slots(|slots| slots.get_mut(&shard).map(Slot::clear));
     }
 
-    /// A replica is not here any more.
-    fn gone(&self, shard: ShardId) {
-        self.change(|slots| slots.remove(&shard));
+    /// Removes the slot of a deleted replica.
+    fn remove(&self, shard: ShardId) {
+        self.update_slots(|slots| slots.remove(&shard));
     }
 
-    /// A replica runs, and can be asked.
-    fn runs(&self, replica: Replica) {
-        self.change(|slots| {
+    /// Starts routing requests to a replica.
+    fn start_serving(&self, replica: Replica) {
+        self.update_slots(|slots| {
             let slot = slots.entry(replica.shard.id()).or_default();
             slot.clear();
             slot.replica = Some(replica);
         });
-        self.inner.started.fetch_add(1, Ordering::Release);
+        self.inner.start_count.fetch_add(1, Ordering::Release);
     }
 
-    /// A replica's group has members.
-    fn founded(&self, shard: ShardId) {
-        self.inner.slots.write().entry(shard).or_default().founded = true;
+    /// Records that the replica's Raft group has members.
+    fn mark_initialized(&self, shard: ShardId) {
+        self.inner.slots.write().entry(shard).or_default().initialized = true;
     }
 
-    /// A replica has run for a while.
-    fn well(&self, shard: ShardId) {
+    /// Resets the failure count of a replica that has run for a while.
+    fn mark_healthy(&self, shard: ShardId) {
         let failed = {
             let mut slots = self.inner.slots.write();
             let slot = slots.entry(shard).or_default();
-            slot.why.clear();
+            slot.last_error.clear();
             std::mem::take(&mut slot.failures)
         };
         if failed > 0 {
@@ -235,74 +243,78 @@ impl Hosting {
         }
     }
 
-    /// A replica has failed, and is asked no more. Logged once, as long as it is for the same reason.
-    fn fails(&self, shard: ShardId, why: String) {
-        self.change(|slots| {
+    /// Stops routing requests to a failed replica. Repeated failures with the same reason are logged as an error only
+    /// once.
+    fn mark_failed(&self, shard: ShardId, why: String) {
+        self.update_slots(|slots| {
             let slot = slots.entry(shard).or_default();
             slot.clear();
             slot.failures = slot.failures.saturating_add(1);
             let failures = slot.failures;
-            if slot.why == why {
+            if slot.last_error == why {
                 tracing::debug!(shard = shard.0, failures, why, "replica failed again");
             } else {
                 tracing::error!(shard = shard.0, failures, why, "replica failed; it will be restarted");
-                slot.why = why;
+                slot.last_error = why;
             }
         });
     }
 }
 
-// === impl Following ===
+// === impl Reconciler ===
 
-impl Following {
-    /// Starts what was placed here, and ends what is not placed here any more.
-    async fn follow(&mut self, catalog: &Catalog, hosted: &[ShardId]) -> Result<(), FollowError> {
+impl Reconciler {
+    /// Starts the replicas in `hosted`, and stops and deletes those that are no longer placed on this node.
+    async fn reconcile(&mut self, catalog: &Catalog, hosted: &[ShardId]) -> Result<(), ReconcileError> {
         let placements = match &mut self.placements {
             Some(placements) => placements,
             none => {
-                let store = self.tender.host.store().clone();
+                let store = self.supervisor.host.store().clone();
                 none.insert(blocking(move || Placements::read(store)).await?)
             }
         };
-        if catalog.recoveries.gave_up(self.tender.node) {
-            // Nothing that it holds counts any more. It is not deleted: others may have lost it.
-            self.tended.values().for_each(|tended| tended.leave.cancel());
+        if catalog.recoveries.is_declared_lost(self.supervisor.node) {
+            // The shards were recovered without this node, so its replicas are obsolete. Do not delete their data: the
+            // other nodes may have lost it.
+            self.supervised.values().for_each(|supervised| supervised.cancel.cancel());
             return Ok(());
         }
-        let moving_in = catalog.moves.plan.as_ref().map_or(0, |plan| plan.since);
+        let plan_revision = catalog.moves.plan.as_ref().map_or(0, |plan| plan.since);
         for shard in hosted {
-            let needed = if catalog.incoming(*shard) == Some(self.tender.node) { moving_in } else { 0 };
-            if placements.of(*shard).is_none_or(|placed| placed < needed) {
-                // On disk before the replica can become a member by this placement.
-                heavily(|| placements.record(*shard, catalog.revision))?;
+            let min_revision = if catalog.incoming(*shard) == Some(self.supervisor.node) { plan_revision } else { 0 };
+            if placements.revision(*shard).is_none_or(|placed| placed < min_revision) {
+                // The placement must be durable before it can make the replica a group member.
+                run_blocking(|| placements.record(*shard, catalog.revision))?;
             }
-            self.tender.hosting.set_placed(*shard, placements.of(*shard).unwrap_or(0));
-            if !self.tended.values().any(|tended| tended.shard == *shard) {
-                let leave = CancellationToken::new();
-                let task = self.tasks.spawn(self.tender.clone().tend(*shard, leave.clone()));
-                self.tended.insert(task.id(), SupervisedReplica { shard: *shard, leave });
+            self.supervisor.hosting.set_placed_revision(*shard, placements.revision(*shard).unwrap_or(0));
+            if !self.supervised.values().any(|supervised| supervised.shard == *shard) {
+                let cancel = CancellationToken::new();
+                let task = self.tasks.spawn(self.supervisor.clone().supervise(*shard, cancel.clone()));
+                self.supervised.insert(task.id(), SupervisedReplica { shard: *shard, cancel });
             }
         }
-        let left: Vec<ShardId> = placements.before(catalog.revision).filter(|shard| !hosted.contains(shard)).collect();
+        let removed: Vec<ShardId> =
+            placements.placed_before(catalog.revision).filter(|shard| !hosted.contains(shard)).collect();
         if dnc_planted::is(Bug::RemovedReplicaStays) {
             return Ok(());
         }
-        for shard in left {
-            match self.tended.values().find(|tended| tended.shard == shard) {
-                // It stops, and is discarded at a later look, once its task has ended.
-                Some(tended) => tended.leave.cancel(),
+        for shard in removed {
+            match self.supervised.values().find(|supervised| supervised.shard == shard) {
+                // Stop the replica. A later pass deletes it, once its task has exited.
+                Some(supervised) => supervised.cancel.cancel(),
                 None => {
-                    // If its task has panicked it may be asked yet.
-                    self.tender.hosting.leaves(shard);
-                    // Nobody is told of it any more, and who was asking it before is not believed (see `Replica::is_asked`).
-                    match timeout(DISCARD, self.tender.host.discard_group(group_of(shard))).await {
+                    // If its task panicked, the replica may still be serving.
+                    self.supervisor.hosting.stop_serving(shard);
+                    // New requests no longer reach the replica, and reads in flight are discarded (see
+                    // `Replica::is_serving`).
+                    match timeout(DISCARD_TIMEOUT, self.supervisor.host.discard_group(group_id(shard))).await {
                         Ok(Ok(())) => {}
-                        // It is on its way up or down yet, or the disk is slow: at a later look.
+                        // The group is still starting or stopping, or the disk is slow. Retry in a later pass.
                         Ok(Err(HostError::Busy(_))) | Err(_) => continue,
-                        Ok(Err(error)) => return Err(FollowError::Discard(error)),
+                        Ok(Err(error)) => return Err(ReconcileError::Discard(error)),
                     }
-                    heavily(|| placements.forget(shard))?;
-                    self.tender.hosting.gone(shard);
+                    run_blocking(|| placements.remove(shard))?;
+                    self.supervisor.hosting.remove(shard);
                     tracing::info!(shard = shard.0, "deleted the data of a replica that moved to another node");
                 }
             }
@@ -310,37 +322,37 @@ impl Following {
         Ok(())
     }
 
-    /// A replica's task has ended: it was told to leave, or it panicked and the next look starts another one.
-    fn ended(&mut self, ended: Result<(Id, ()), JoinError>) {
-        let (id, why) = match ended {
+    /// Handles the exit of a supervisor task. Either it was canceled, or it panicked and the next pass starts another.
+    fn on_task_exit(&mut self, exit: Result<(Id, ()), JoinError>) {
+        let (id, why) = match exit {
             Ok((id, ())) => (id, None),
             Err(error) => (error.id(), Some(error.to_string())),
         };
-        let tended = self.tended.remove(&id);
-        if let (Some(tended), Some(why)) = (tended, why) {
-            tracing::error!(shard = tended.shard.0, why, "replica task exited");
+        let supervised = self.supervised.remove(&id);
+        if let (Some(supervised), Some(why)) = (supervised, why) {
+            tracing::error!(shard = supervised.shard.0, why, "replica task exited");
         }
     }
 }
 
-/// Runs what waits for the disk where it holds up nobody.
+/// Runs disk I/O on the blocking thread pool.
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, StoreError> + Send + 'static,
 ) -> Result<T, StoreError> {
     match tokio::task::spawn_blocking(work).await {
-        Ok(done) => done,
+        Ok(result) => result,
         Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
         Err(_) => Err(StoreError::Closed),
     }
 }
 
 /// The Raft group of a shard; group 0 is the meta group's.
-fn group_of(shard: ShardId) -> GroupId {
+fn group_id(shard: ShardId) -> GroupId {
     GroupId(u64::from(shard.0) + 1)
 }
 
-/// An error with its causes, for a log line.
-fn chain(error: &dyn std::error::Error) -> String {
+/// Formats an error and its sources for a log line.
+fn error_chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut next = error.source();
     while let Some(cause) = next {

@@ -1,4 +1,4 @@
-//! The replicas that run here, and how those fare that are placed here and do not.
+//! Handles to running replicas, and the status of every replica placed on this node.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,43 +12,42 @@ use crate::shard::Shard;
 /// A replica and its Raft group.
 #[derive(Clone)]
 pub struct Replica {
-    /// The replica.
+    /// The state machine.
     pub shard: Arc<Shard>,
-    /// Its group.
+    /// The Raft group that drives it.
     pub group: Group,
-    /// Until it stops or moves away; the same for all clones.
-    asked: Arc<AtomicBool>,
+    /// True until the replica stops or moves away. Shared by all clones.
+    serving: Arc<AtomicBool>,
 }
 
-/// The replicas that run here, by their shards' numbers.
+/// The running replicas, indexed by shard ID.
 #[derive(Default)]
-pub struct Running(Vec<Option<Replica>>);
+pub struct RunningReplicas(Vec<Option<Replica>>);
 
-/// A replica that is placed here.
+/// The status of a replica that is placed on this node.
 #[derive(Default)]
 pub(super) struct Slot {
-    /// If it runs.
+    /// `None` unless the replica is running.
     pub(super) replica: Option<Replica>,
-    /// Whether its group has members.
-    pub(super) founded: bool,
-    /// How often it has failed since it last was well.
+    /// Whether its Raft group has members.
+    pub(super) initialized: bool,
+    /// Failures since the replica was last healthy.
     pub(super) failures: u32,
-    /// Why it failed last.
-    pub(super) why: String,
-    /// Revision of the catalog that placed it here.
-    pub(super) placed: u64,
+    pub(super) last_error: String,
+    /// The catalog revision that placed the replica on this node.
+    pub(super) placed_revision: u64,
 }
 
-// === impl Running ===
+// === impl RunningReplicas ===
 
-impl Running {
-    pub(super) fn of(slots: &BTreeMap<ShardId, Slot>) -> Running {
+impl RunningReplicas {
+    pub(super) fn from_slots(slots: &BTreeMap<ShardId, Slot>) -> RunningReplicas {
         let shards = slots.last_key_value().map_or(0, |(last, _)| last.0 as usize + 1);
         let mut replicas = vec![None; shards];
         for (shard, slot) in slots {
             replicas[shard.0 as usize].clone_from(&slot.replica);
         }
-        Running(replicas)
+        RunningReplicas(replicas)
     }
 
     /// The replica of a shard.
@@ -61,26 +60,26 @@ impl Running {
 // === impl Slot ===
 
 impl Slot {
-    /// Whatever ran here is not asked any more, and whoever reads it now is not believed.
+    /// Takes the replica out of service and invalidates reads in flight.
     pub(super) fn clear(&mut self) {
         if let Some(replica) = self.replica.take() {
-            replica.asked.store(false, Ordering::SeqCst);
+            replica.serving.store(false, Ordering::SeqCst);
         }
-        self.founded = false;
+        self.initialized = false;
     }
 }
 
 // === impl Replica ===
 
 impl Replica {
-    /// A replica that is asked from now on.
+    /// Creates a replica that is marked as serving.
     pub(super) fn new(shard: Arc<Shard>, group: Group) -> Replica {
-        Replica { shard, group, asked: Arc::new(AtomicBool::new(true)) }
+        Replica { shard, group, serving: Arc::new(AtomicBool::new(true)) }
     }
 
-    /// Whether what was just read of it counts: it is still asked. One that has moved away meanwhile may have been read
-    /// while it was being deleted.
-    pub fn is_asked(&self) -> bool {
-        self.asked.load(Ordering::SeqCst)
+    /// Whether the replica is still in service. Call this after a read and discard the result if it is false: a replica
+    /// that moved away may have been read while it was being deleted.
+    pub fn is_serving(&self) -> bool {
+        self.serving.load(Ordering::SeqCst)
     }
 }

@@ -1,4 +1,4 @@
-//! What must be resident: versions that a check may ask for.
+//! Decides which list versions must be resident (in memory) because a check may need them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
@@ -9,70 +9,69 @@ use dnc_core::ids::ShardId;
 use dnc_core::registry::VersionState;
 use tokio::time::Instant;
 
-use super::{Hosting, chain};
-use crate::shard::Wanted;
+use super::{Hosting, error_chain};
+use crate::shard::WantedVersions;
 
-/// After a failure it is tried again this much later.
-const RETRY: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// And all is said again this often: it costs nothing where nothing has changed.
-const REFRESH: Duration = Duration::from_secs(5);
+/// How often the wanted versions are sent again, which is free if nothing has changed.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 
-/// What the replicas were told.
+/// Tracks when the replicas were last given the set of wanted versions.
 #[derive(Default)]
 pub struct Residency {
-    /// By which catalog, and how many replicas had been started by then.
-    made: Option<(u64, u64)>,
-    /// When to tell them again, whatever has changed.
-    again: Option<Instant>,
-    /// What went wrong with which replica, so that it is logged once.
-    complaints: BTreeMap<ShardId, String>,
+    /// The catalog revision and the count of replica starts at the last update.
+    last_update: Option<(u64, u64)>,
+    /// When to update again even if nothing has changed.
+    next_update: Option<Instant>,
+    /// The last error of each replica, so that it is logged only once.
+    errors: BTreeMap<ShardId, String>,
 }
 
 // === impl Residency ===
 
 impl Residency {
-    /// Tells all replicas what must be resident, if they may not know.
-    pub async fn make(&mut self, hosting: &Hosting, catalog: &Catalog) {
-        let state = (catalog.revision, hosting.inner.started.load(Ordering::Acquire));
-        let in_time = self.again.is_some_and(|again| Instant::now() < again);
-        if self.made == Some(state) && in_time {
+    /// Gives all replicas the set of wanted versions, unless they are known to have it.
+    pub async fn update(&mut self, hosting: &Hosting, catalog: &Catalog) {
+        let state = (catalog.revision, hosting.inner.start_count.load(Ordering::Acquire));
+        let is_fresh = self.next_update.is_some_and(|next_update| Instant::now() < next_update);
+        if self.last_update == Some(state) && is_fresh {
             return;
         }
-        let wanted = wanted(catalog);
+        let wanted = wanted_versions(catalog);
         let replicas = hosting.all();
-        // Reading versions back takes disk and processor time: not on the threads that answer checks.
-        let told = tokio::task::spawn_blocking(move || {
-            let tell = |replica: super::Replica| {
-                let outcome = replica.shard.want(wanted.clone());
-                Some((replica.shard.id(), chain(&outcome.err()?)))
+        // Loading versions takes disk and CPU time, so keep it off the threads that serve checks.
+        let task = tokio::task::spawn_blocking(move || {
+            let update_replica = |replica: super::Replica| {
+                let outcome = replica.shard.set_wanted_versions(wanted.clone());
+                Some((replica.shard.id(), error_chain(&outcome.err()?)))
             };
-            replicas.into_iter().filter_map(tell).collect::<BTreeMap<_, _>>()
+            replicas.into_iter().filter_map(update_replica).collect::<BTreeMap<_, _>>()
         });
-        let complaints = match told.await {
-            Ok(complaints) => complaints,
+        let errors = match task.await {
+            Ok(errors) => errors,
             Err(error) => {
                 tracing::error!(%error, "failed to load list versions into memory");
-                self.again = Some(Instant::now() + RETRY);
+                self.next_update = Some(Instant::now() + RETRY_DELAY);
                 return;
             }
         };
-        for (shard, why) in &complaints {
-            if self.complaints.get(shard) != Some(why) {
+        for (shard, why) in &errors {
+            if self.errors.get(shard) != Some(why) {
                 tracing::error!(shard = shard.0, why, "failed to load list versions into memory");
             }
         }
-        self.made = Some(state);
-        self.again = Some(Instant::now() + if complaints.is_empty() { REFRESH } else { RETRY });
-        self.complaints = complaints;
+        self.last_update = Some(state);
+        self.next_update = Some(Instant::now() + if errors.is_empty() { REFRESH_INTERVAL } else { RETRY_DELAY });
+        self.errors = errors;
     }
 }
 
-/// Which sealed versions checks may ask for: the active ones, those that were active before them, those that are to
-/// become active, and the newest of those that were sealed since and have not been active yet: it may become active in
-/// a moment, and shares most of its blocks.
-pub fn wanted(catalog: &Catalog) -> Wanted {
-    let mut asked = BTreeSet::new();
+/// The versions that checks may need. For each registry, these are the active version, the previous one, one that is
+/// about to be reactivated, and the newest sealed (complete) version that has never been active. The last may be
+/// activated at any moment, and shares most of its blocks with the others.
+pub fn wanted_versions(catalog: &Catalog) -> WantedVersions {
+    let mut required = BTreeSet::new();
     let mut idle = BTreeSet::new();
     for registry in catalog.registries.values() {
         let upcoming = registry
@@ -82,16 +81,16 @@ pub fn wanted(catalog: &Catalog) -> Wanted {
             .find(|version| version.content().is_some() && version.activated_ms == 0)
             .map(|version| version.id)
             .filter(|version| Some(*version) > registry.active);
-        let needed = [registry.active, registry.previous, registry.summoned, upcoming];
+        let needed = [registry.active, registry.previous, registry.preloading, upcoming];
         for version in registry.versions.values() {
             let key = (registry.id, version.id);
             match version.state {
-                VersionState::Sealed(_) if needed.contains(&Some(version.id)) => asked.insert(key),
+                VersionState::Sealed(_) if needed.contains(&Some(version.id)) => required.insert(key),
                 VersionState::Sealed(_) | VersionState::Discarded => idle.insert(key),
-                // Not complete in the catalog yet, but it may be in a moment.
-                VersionState::Staging => asked.insert(key),
+                // Not sealed in the catalog yet, but it may be at any moment.
+                VersionState::Staging => required.insert(key),
             };
         }
     }
-    Wanted::These { asked, idle }
+    WantedVersions::Selected { required, idle }
 }

@@ -1,4 +1,4 @@
-//! The life of one replica: started, watched over, started again.
+//! Starts a replica, monitors it, and restarts it after a failure.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -14,12 +14,12 @@ use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::residency::wanted;
-use super::{Hosting, Replica, chain, group_of};
+use super::residency::wanted_versions;
+use super::{Hosting, Replica, error_chain, group_id};
 use crate::shard::Shard;
 
-/// Whether a replica still runs is looked at this often.
-const LOOK: Duration = Duration::from_millis(250);
+/// How often to check that a replica is still running.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Delays before a failed replica is restarted.
 const RETRY: RetryPolicy = RetryPolicy::exact(Duration::from_secs(1), Duration::from_secs(60));
@@ -27,24 +27,23 @@ const RETRY: RetryPolicy = RetryPolicy::exact(Duration::from_secs(1), Duration::
 /// The delay between attempts to initialize a new group.
 const INITIALIZE_PAUSE: Duration = Duration::from_secs(1);
 
-/// A replica that has run for so long is well.
-const WELL: Duration = Duration::from_secs(30);
+/// A replica counts as healthy after running for this long.
+const HEALTHY_AFTER: Duration = Duration::from_secs(30);
 
-/// The catalog is waited for in turns of this.
-const REMIND: Duration = Duration::from_secs(60);
+/// Timeout of one wait for a catalog change. The wait is repeated indefinitely.
+const CATALOG_WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Time for a replica to stop.
-const STOP: Duration = Duration::from_secs(10);
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What it takes to run a replica.
+/// Starts and restarts the replicas of a node.
 #[derive(Clone)]
-pub struct ReplicaStarter {
+pub struct Supervisor {
     pub hosting: Hosting,
     pub host: Host,
     pub node: NodeId,
     pub cache: CatalogCache,
-    /// Bounds how many read their state at a time.
-    pub starts: Arc<Semaphore>,
+    /// Limits how many replicas load their state concurrently.
+    pub start_permits: Arc<Semaphore>,
 }
 
 /// Why a replica could not be started.
@@ -56,111 +55,113 @@ enum StartError {
     Shard(#[from] crate::shard::ShardError),
 }
 
-// === impl ReplicaStarter ===
+// === impl Supervisor ===
 
-impl ReplicaStarter {
-    /// Runs a replica until it is to `leave`, or for as long as the node runs.
-    pub async fn tend(self, shard: ShardId, leave: CancellationToken) {
-        leave.run_until_cancelled(self.keep_running(shard)).await;
-        self.hosting.leaves(shard);
+impl Supervisor {
+    /// Keeps a replica running until `cancel` fires or the node stops.
+    pub async fn supervise(self, shard: ShardId, cancel: CancellationToken) {
+        cancel.run_until_cancelled(self.keep_running(shard)).await;
+        self.hosting.stop_serving(shard);
         self.stop(shard).await;
     }
 
     async fn keep_running(&self, shard: ShardId) -> Infallible {
         let mut backoff = RETRY.backoff();
         loop {
-            // What an earlier task of this replica left behind, if it panicked.
-            self.hosting.leaves(shard);
+            // Clean up after an earlier task for this replica, in case it panicked.
+            self.hosting.stop_serving(shard);
             self.stop(shard).await;
-            let why = match self.start(shard).await {
+            let reason = match self.start(shard).await {
                 Ok(replica) => {
                     tokio::select! {
-                        why = stopped(&replica.group) => why,
-                        () = self.superseded(&replica.group, shard) => {
-                            self.hosting.leaves(shard);
+                        reason = wait_until_stopped(&replica.group) => reason,
+                        () = self.wait_until_superseded(&replica.group, shard) => {
+                            self.hosting.stop_serving(shard);
                             continue;
                         }
-                        never = self.found(&replica.group, shard) => match never {},
-                        never = self.prosper(shard, &mut backoff) => match never {},
+                        never = self.bootstrap_group(&replica.group, shard) => match never {},
+                        never = self.mark_healthy_later(shard, &mut backoff) => match never {},
                     }
                 }
-                Err(error) => chain(&error),
+                Err(error) => error_chain(&error),
             };
-            self.hosting.fails(shard, why);
+            self.hosting.mark_failed(shard, reason);
             self.stop(shard).await;
             sleep(backoff.next_delay()).await;
         }
     }
 
-    /// Starts a replica. It answers as soon as it knows its state and its log.
+    /// Starts a replica, which serves requests as soon as it has loaded its state and log.
     async fn start(&self, id: ShardId) -> Result<Replica, StartError> {
-        // Nobody closes the semaphore.
-        let _turn = self.starts.acquire().await.ok();
-        let known = self.cache.get();
-        if let Some(lineage) = known.catalog.recoveries.lineages.get(&id) {
-            let alone = lineage.survivor == self.node;
-            self.host.enter_generation(group_of(id), lineage.generation, alone).await?;
+        // The semaphore is never closed.
+        let _permit = self.start_permits.acquire().await.ok();
+        let snapshot = self.cache.get();
+        if let Some(lineage) = snapshot.catalog.recoveries.lineages.get(&id) {
+            let is_survivor = lineage.survivor == self.node;
+            self.host.enter_generation(group_id(id), lineage.generation, is_survivor).await?;
         }
-        let shard = Shard::new(id, known.catalog.shard_map.shards());
-        shard.want(wanted(&known.catalog))?;
-        let group = self.host.start_group(group_of(id), shard.clone()).await?;
+        let shard = Shard::new(id, snapshot.catalog.shard_map.shards());
+        shard.set_wanted_versions(wanted_versions(&snapshot.catalog))?;
+        let group = self.host.start_group(group_id(id), shard.clone()).await?;
         let replica = Replica::new(shard, group);
-        self.hosting.runs(replica.clone());
+        self.hosting.start_serving(replica.clone());
         Ok(replica)
     }
 
-    /// Gives a new group its first members; a group that lives already has them. Every first voter says the same, so it
-    /// does not matter who is first. Not before the time in which a replica that has just started may not campaign. A
-    /// shard that has moved has a group, and whoever is on the way into one waits to be taken in. So has one that was
-    /// recovered, also if the catalog that was read at the start is too old to say so.
-    async fn found(&self, group: &Group, shard: ShardId) -> Infallible {
+    /// Sets the initial voters of a new Raft group, after the period in which a newly started replica may not campaign.
+    /// All initial voters propose the same set, so their order does not matter.
+    ///
+    /// An existing group is left alone. A shard that has been moved already has a group, and an incoming replica waits
+    /// to be added to it. A recovered shard also has one, even if the catalog read at startup is too old to show that.
+    async fn bootstrap_group(&self, group: &Group, shard: ShardId) -> Infallible {
         let catalog = &self.cache.get().catalog;
         let voters: BTreeSet<NodeId> = catalog.shard_map.replicas(shard).iter().copied().collect();
         let has_group = catalog.moves.moved.contains(&shard) || group.generation() > 0;
-        let is_first = !has_group && voters.contains(&self.node);
+        let is_initial_voter = !has_group && voters.contains(&self.node);
         let mut warned = false;
-        while is_first && let Err(error) = group.initialize(voters.clone()).await {
+        while is_initial_voter && let Err(error) = group.initialize(voters.clone()).await {
             if !std::mem::replace(&mut warned, true) {
                 tracing::warn!(shard = shard.0, %error, "failed to initialize the shard's Raft group; retrying");
             }
             sleep(INITIALIZE_PAUSE).await;
         }
-        self.hosting.founded(shard);
+        self.hosting.mark_initialized(shard);
         std::future::pending().await
     }
 
-    /// Returns when the group goes on as a newer generation: what this replica says counts for nothing any more.
-    async fn superseded(&self, group: &Group, shard: ShardId) {
-        let newer = |catalog: &Catalog| catalog.generation(shard) > group.generation();
-        while self.cache.wait_for(REMIND, newer).await.is_err() {}
+    /// Returns when the shard has been recovered into a newer generation, which makes this replica obsolete.
+    async fn wait_until_superseded(&self, group: &Group, shard: ShardId) {
+        let has_newer_generation = |catalog: &Catalog| catalog.generation(shard) > group.generation();
+        while self.cache.wait_for(CATALOG_WAIT_TIMEOUT, has_newer_generation).await.is_err() {}
         tracing::warn!(shard = shard.0, "shard was recovered without a quorum; restarting the local replica");
     }
 
-    /// After a while it is well: what was wrong before is forgotten.
-    async fn prosper(&self, shard: ShardId, backoff: &mut Backoff) -> Infallible {
-        sleep(WELL).await;
-        self.hosting.well(shard);
+    /// Resets the failure count and the backoff once the replica has run for `HEALTHY_AFTER`.
+    async fn mark_healthy_later(&self, shard: ShardId, backoff: &mut Backoff) -> Infallible {
+        sleep(HEALTHY_AFTER).await;
+        self.hosting.mark_healthy(shard);
         backoff.reset();
         std::future::pending().await
     }
 
     async fn stop(&self, shard: ShardId) {
-        match timeout(STOP, self.host.stop_group(group_of(shard))).await {
-            // It may never have started. Or it is starting or stopping: nothing is done with it until that has ended.
+        match timeout(STOP_TIMEOUT, self.host.stop_group(group_id(shard))).await {
+            // An error means that the group never started, or that it is starting or stopping and rejects other
+            // operations until then.
             Ok(Ok(()) | Err(_)) => {}
-            // It goes on stopping; until it has, it cannot be started.
+            // The group continues to stop, and cannot be started until it has.
             Err(_) => tracing::warn!(shard = shard.0, "replica did not stop in time"),
         }
     }
 }
 
-/// Returns when a group has stopped, and says why.
-async fn stopped(group: &Group) -> String {
+/// Waits for a group to stop and returns the reason.
+async fn wait_until_stopped(group: &Group) -> String {
     loop {
         let status = group.status();
         if status.role == Role::Stopped {
             return status.failure.unwrap_or_else(|| "it was shut down".to_owned());
         }
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
     }
 }

@@ -1,8 +1,9 @@
-//! What routers ask of a node: `dnc.internal.v1.NodeService`.
+//! Implements `dnc.internal.v1.NodeService`, the API that routers call.
 //!
-//! Each call names in its metadata its cluster and the node that it is meant for, and is refused if either is another one:
-//! addresses are used again, and one process must not answer as two replicas. The check, which also comes on check channels, is
-//! in `check`, writes are in `write`, questions to leaders in `query`, the state of replicas in `status`.
+//! A request's metadata names its cluster and target node, and the request is rejected if either does not match:
+//! addresses are reused, and one process must not respond as two replicas. `check` handles number lookups, which also
+//! arrive on dedicated connections (check channels). `write` handles writes, `query` handles leader reads, and `status`
+//! reports on replicas.
 
 mod check;
 mod group;
@@ -18,11 +19,11 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use dnc_consensus::{ClusterId, Disk};
+use dnc_consensus::{ClusterId, DiskMonitor};
 use dnc_core::codec;
 use dnc_core::ids::ShardId;
-use dnc_meta_client::trace::{Parent, TRACEPARENT};
-use dnc_meta_client::{CatalogCache, CoalescedWrites, NotTaken, check_channel};
+use dnc_meta_client::trace::{RemoteParent, TRACEPARENT};
+use dnc_meta_client::{CatalogCache, CoalescedWrites, OfferError, check_channel};
 use dnc_proto::internal::node_service_server::{NodeService, NodeServiceServer};
 use dnc_proto::{CLUSTER_KEY, NODE_KEY, internal as wire};
 use dnc_tls::{Role, Tls};
@@ -39,14 +40,15 @@ use crate::hosting::Replica;
 use crate::identity::Identity;
 use crate::{Error, Hosting};
 
-/// Longest that a router can ask this node to take over a write or a question.
-const MAX_LIMIT: Duration = Duration::from_secs(10);
+/// Upper bound on the timeout that a router can request for a write or query.
+const MAX_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long calls may take to end once the node stops. Whoever was cut off never closes its connection, and nobody can be asked to.
-const DRAIN: Duration = Duration::from_millis(1_500);
+/// How long requests may take to finish at shutdown. A partitioned client never closes its connection and cannot be
+/// made to.
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// Largest message: answers are bounded far enough below it.
-const MAX_MESSAGE: usize = 16 << 20;
+/// Responses are limited to well below this size.
+const MAX_MESSAGE_BYTES: usize = 16 << 20;
 
 /// The service of one node.
 #[derive(Clone)]
@@ -54,15 +56,15 @@ pub struct Service {
     identity: Identity,
     hosting: Hosting,
     cache: CatalogCache,
-    disk: Disk,
+    disk: DiskMonitor,
     tls: Tls,
-    /// Bounds what reads much.
-    scans: Arc<Semaphore>,
-    /// Checks that met with what could not be read.
-    damaged: Arc<AtomicU64>,
+    /// Limits concurrent expensive reads.
+    scan_permits: Arc<Semaphore>,
+    /// Counts checks that hit unreadable data.
+    corrupt_reads: Arc<AtomicU64>,
 }
 
-/// Serves until told to stop; then finishes what is in flight, for a while.
+/// Serves until `stop` is canceled, then gives requests in flight up to `DRAIN_TIMEOUT` to finish.
 pub async fn serve(
     listener: std::net::TcpListener,
     service: Service,
@@ -74,16 +76,18 @@ pub async fn serve(
     let tls = service.tls.clone();
     let (connections, channels) = check_channel::incoming(listener, tls, service.clone(), stop.clone());
     let incoming = connections.map(|connection| Ok::<_, io::Error>(CoalescedWrites::new(connection?)));
-    let service =
-        NodeServiceServer::new(service).max_decoding_message_size(MAX_MESSAGE).max_encoding_message_size(MAX_MESSAGE);
+    let service = NodeServiceServer::new(service)
+        .max_decoding_message_size(MAX_MESSAGE_BYTES)
+        .max_encoding_message_size(MAX_MESSAGE_BYTES);
     let serving = Server::builder()
         .http2_keepalive_interval(Some(Duration::from_secs(10)))
         .http2_keepalive_timeout(Some(Duration::from_secs(5)))
-        // After a pause many calls wait here that their callers have given up since: no reason to close the connection.
+        // After a process pause, many pending requests have already been canceled by their clients. That must not close
+        // the connection.
         .http2_max_pending_accept_reset_streams(Some(max_in_flight))
         .trace_fn(|call| {
-            let parent = Parent::named(call.headers().get(TRACEPARENT).map(|said| said.as_bytes()));
-            parent.child(|| tracing::debug_span!("node_call", method = call.uri().path()))
+            let parent = RemoteParent::from_header(call.headers().get(TRACEPARENT).map(|header| header.as_bytes()));
+            parent.child_span(|| tracing::debug_span!("node_call", method = call.uri().path()))
         })
         .layer(LoadShedLayer::new())
         .layer(ConcurrencyLimitLayer::new(max_in_flight))
@@ -91,17 +95,17 @@ pub async fn serve(
         .serve_with_incoming_shutdown(incoming, stop.clone().cancelled_owned());
     let serving = async {
         let served = serving.await;
-        // Whatever it ended with: without it there is nothing that check channels could belong to.
+        // Check channels must not outlive the gRPC server, however it exited.
         stop.cancel();
         served
     };
-    let late = async {
+    let drain_expired = async {
         stop.cancelled().await;
-        sleep(DRAIN).await;
+        sleep(DRAIN_TIMEOUT).await;
     };
     tokio::select! {
         (served, ()) = future::join(serving, channels) => Ok(served?),
-        () = late => {
+        () = drain_expired => {
             tracing::warn!("node requests did not finish in time; shutting down without them");
             Ok(())
         }
@@ -111,52 +115,53 @@ pub async fn serve(
 // === impl Service ===
 
 impl Service {
-    /// The service of this node.
-    pub fn new(identity: Identity, hosting: Hosting, cache: CatalogCache, disk: Disk, tls: Tls) -> Service {
-        let scans = Arc::new(Semaphore::new(query::SCANS_AT_ONCE));
-        Service { identity, hosting, cache, disk, tls, scans, damaged: Arc::default() }
+    /// Creates the service for the node with this `identity`.
+    pub fn new(identity: Identity, hosting: Hosting, cache: CatalogCache, disk: DiskMonitor, tls: Tls) -> Service {
+        let scan_permits = Arc::new(Semaphore::new(query::MAX_CONCURRENT_SCANS));
+        Service { identity, hosting, cache, disk, tls, scan_permits, corrupt_reads: Arc::default() }
     }
 
     #[allow(clippy::result_large_err)] // tonic's own error type.
-    fn meant_for_this<T>(&self, request: &Request<T>) -> Result<(), Status> {
+    fn validate_target<T>(&self, request: &Request<T>) -> Result<(), Status> {
         let ours = ClusterId(self.identity.cluster).to_string();
         let theirs = request.metadata().get(CLUSTER_KEY).and_then(|value| value.to_str().ok()).unwrap_or("none");
         if theirs != ours {
-            return Err(self.of_another_cluster(theirs));
+            return Err(self.wrong_cluster(theirs));
         }
         match request.metadata().get(NODE_KEY) {
             Some(theirs) if theirs.as_bytes() != self.identity.node.to_string().as_bytes() => {
-                Err(self.for_another_node(String::from_utf8_lossy(theirs.as_bytes())))
+                Err(self.wrong_node(String::from_utf8_lossy(theirs.as_bytes())))
             }
-            // A caller that names none asks whoever is here, and is told in the answer who that is.
+            // A request without a node ID is for whichever node has this address. The response identifies the node.
             _ => Ok(()),
         }
     }
 
-    /// The same for what only those ask who answer callers or lead the meta group, and no node of another one.
+    /// Like `validate_target`, but also requires the peer to be a router, an operator or a meta voter, not another
+    /// node.
     #[allow(clippy::result_large_err)] // tonic's own error type.
-    fn asked_by_no_node<T>(&self, request: &Request<T>) -> Result<(), Status> {
-        dnc_tls::only(&[Role::Router, Role::Operator, Role::Meta], dnc_tls::peer(request.extensions()))?;
-        self.meant_for_this(request)
+    fn authorize<T>(&self, request: &Request<T>) -> Result<(), Status> {
+        dnc_tls::require_role(&[Role::Router, Role::Operator, Role::Meta], dnc_tls::peer(request.extensions()))?;
+        self.validate_target(request)
     }
 
-    fn of_another_cluster(&self, theirs: impl Display) -> Status {
+    fn wrong_cluster(&self, theirs: impl Display) -> Status {
         let ours = ClusterId(self.identity.cluster);
         Status::failed_precondition(format!(
             "this node belongs to cluster {ours}, but the request is for cluster {theirs}"
         ))
     }
 
-    fn for_another_node(&self, theirs: impl Display) -> Status {
+    fn wrong_node(&self, theirs: impl Display) -> Status {
         let ours = self.identity.node;
         Status::failed_precondition(format!("this is node {ours}, but the request is for node {theirs}"))
     }
 
-    /// The replica of a shard, if it runs here and belongs to the generation of the shard's group that the caller knows:
-    /// one that a recovery left behind takes no write and answers no question, whoever still believes in it.
+    /// Returns the local replica of `shard` if it is running and has the expected `generation` (count of forced
+    /// recoveries). A replica that a recovery made obsolete must serve no writes or queries.
     #[allow(clippy::result_large_err)] // tonic's own error type.
-    fn replica_of(&self, shard: ShardId, generation: u64) -> Result<Replica, Status> {
-        let replica = self.hosting.replica(shard).ok_or_else(|| write::not_here(shard))?;
+    fn find_replica(&self, shard: ShardId, generation: u64) -> Result<Replica, Status> {
+        let replica = self.hosting.replica(shard).ok_or_else(|| write::no_replica(shard))?;
         match replica.group.generation() {
             ours if ours == generation => Ok(replica),
             ours => Err(Status::not_found(format!(
@@ -173,70 +178,70 @@ impl NodeService for Service {
         &self,
         request: Request<wire::NodeCheckRequest>,
     ) -> Result<Response<wire::NodeCheckResponse>, Status> {
-        self.asked_by_no_node(&request)?;
-        self.answer(request.into_inner()).map(Response::new)
+        self.authorize(&request)?;
+        self.handle_check(request.into_inner()).map(Response::new)
     }
 
     async fn write(
         &self,
         request: Request<wire::ShardWriteRequest>,
     ) -> Result<Response<wire::ShardWriteResponse>, Status> {
-        self.asked_by_no_node(&request)?;
-        self.propose(request.into_inner()).await.map(Response::new)
+        self.authorize(&request)?;
+        self.handle_write(request.into_inner()).await.map(Response::new)
     }
 
     async fn query(
         &self,
         request: Request<wire::ShardQueryRequest>,
     ) -> Result<Response<wire::ShardQueryResponse>, Status> {
-        self.asked_by_no_node(&request)?;
-        self.ask(request.into_inner()).await.map(Response::new)
+        self.authorize(&request)?;
+        self.handle_query(request.into_inner()).await.map(Response::new)
     }
 
     async fn warm(&self, request: Request<wire::WarmRequest>) -> Result<Response<wire::WarmResponse>, Status> {
-        self.asked_by_no_node(&request)?;
-        self.warm_up(request.into_inner()).await.map(Response::new)
+        self.authorize(&request)?;
+        self.handle_warm(request.into_inner()).await.map(Response::new)
     }
 
     async fn change_group(
         &self,
         request: Request<wire::ChangeGroupRequest>,
     ) -> Result<Response<wire::ChangeGroupResponse>, Status> {
-        dnc_tls::only(&[Role::Meta], dnc_tls::peer(request.extensions()))?;
-        self.meant_for_this(&request)?;
-        self.change(request.into_inner()).await.map(Response::new)
+        dnc_tls::require_role(&[Role::Meta], dnc_tls::peer(request.extensions()))?;
+        self.validate_target(&request)?;
+        self.handle_change_group(request.into_inner()).await.map(Response::new)
     }
 
     async fn version_status(
         &self,
         request: Request<wire::VersionStatusRequest>,
     ) -> Result<Response<wire::VersionStatusResponse>, Status> {
-        self.asked_by_no_node(&request)?;
-        Ok(Response::new(self.versions(request.into_inner())))
+        self.authorize(&request)?;
+        Ok(Response::new(self.handle_version_status(request.into_inner())))
     }
 
     async fn replicas(
         &self,
         request: Request<wire::ReplicasRequest>,
     ) -> Result<Response<wire::ReplicasResponse>, Status> {
-        self.meant_for_this(&request)?;
-        self.status(request.into_inner()).await.map(Response::new)
+        self.validate_target(&request)?;
+        self.handle_replicas(request.into_inner()).await.map(Response::new)
     }
 
-    /// Open to routers that do not know the cluster yet: it is how they learn it while the meta group is down.
+    /// Open to routers that do not know the cluster ID yet, so that they can learn it while the meta group is down.
     async fn get_catalog(
         &self,
         request: Request<wire::GetCatalogRequest>,
     ) -> Result<Response<wire::CatalogCopy>, Status> {
-        dnc_tls::only(&[Role::Router, Role::Operator, Role::Meta], dnc_tls::peer(request.extensions()))?;
+        dnc_tls::require_role(&[Role::Router, Role::Operator, Role::Meta], dnc_tls::peer(request.extensions()))?;
         if request.metadata().contains_key(CLUSTER_KEY) {
-            self.meant_for_this(&request)?;
+            self.validate_target(&request)?;
         }
-        let known = self.cache.get();
-        let newer = known.catalog.revision > request.into_inner().newer_than;
+        let snapshot = self.cache.get();
+        let newer = snapshot.catalog.revision > request.into_inner().newer_than;
         Ok(Response::new(wire::CatalogCopy {
-            revision: known.catalog.revision,
-            catalog: if newer { codec::encode(&known.catalog) } else { Vec::new() },
+            revision: snapshot.catalog.revision,
+            catalog: if newer { codec::encode(&snapshot.catalog) } else { Vec::new() },
         }))
     }
 
@@ -244,10 +249,10 @@ impl NodeService for Service {
         &self,
         request: Request<wire::CatalogCopy>,
     ) -> Result<Response<wire::OfferCatalogResponse>, Status> {
-        self.asked_by_no_node(&request)?;
-        self.cache.offer_encoded(&request.into_inner().catalog).map_err(|why| match why {
-            NotTaken::Unreadable(why) => Status::invalid_argument(format!("failed to decode the catalog: {why}")),
-            why => Status::failed_precondition(why.to_string()),
+        self.authorize(&request)?;
+        self.cache.offer_encoded(&request.into_inner().catalog).map_err(|error| match error {
+            OfferError::Unreadable(error) => Status::invalid_argument(format!("failed to decode the catalog: {error}")),
+            error => Status::failed_precondition(error.to_string()),
         })?;
         Ok(Response::new(wire::OfferCatalogResponse { revision: self.cache.get().catalog.revision }))
     }

@@ -1,4 +1,4 @@
-//! Questions to a shard's leader: what checks do not ask.
+//! Linearizable queries to a shard's leader, for all reads other than checks.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,42 +13,47 @@ use dnc_proto::internal::shard_query_response::Outcome;
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 
-use super::{MAX_LIMIT, Service};
+use super::{MAX_TIMEOUT, Service};
 use crate::shard::{Shard, ShardError};
 
-/// Questions, and other work that reads much, that are answered at a time.
-pub(super) const SCANS_AT_ONCE: usize = 8;
+/// Maximum number of concurrent queries and other expensive reads.
+pub(super) const MAX_CONCURRENT_SCANS: usize = 8;
 
-/// Waits while a feed ends at this place. It holds no turn, and any replica can: they all apply what is committed.
-async fn wait_for_feed(shard: &Arc<Shard>, topic: Topic, after: u64, limit: Duration) {
-    let mut grown = shard.watch_feeds();
-    let ends_there = || {
+/// Waits for an event feed to grow past position `after`. Holds no scan permit, and works on any replica because they
+/// all apply committed entries.
+async fn wait_for_feed(shard: &Arc<Shard>, topic: Topic, after: u64, timeout: Duration) {
+    let mut updates = shard.watch_feeds();
+    let is_caught_up = || {
         let shard = Arc::clone(shard);
         tokio::task::spawn_blocking(move || shard.feed_end(topic).is_ok_and(|end| end == after))
     };
-    let waiting = async { while ends_there().await.unwrap_or(false) && grown.changed().await.is_ok() {} };
-    let _ = tokio::time::timeout(limit, waiting).await;
+    let waiting = async { while is_caught_up().await.unwrap_or(false) && updates.changed().await.is_ok() {} };
+    let _ = tokio::time::timeout(timeout, waiting).await;
 }
 
 // === impl Service ===
 
 impl Service {
-    pub(super) async fn ask(&self, request: wire::ShardQueryRequest) -> Result<wire::ShardQueryResponse, Status> {
+    pub(super) async fn handle_query(
+        &self,
+        request: wire::ShardQueryRequest,
+    ) -> Result<wire::ShardQueryResponse, Status> {
         let query: ShardQuery = codec::decode(&request.query)
             .map_err(|error| Status::invalid_argument(format!("failed to decode the shard query: {error}")))?;
         let shard = ShardId(request.shard);
-        let replica = self.replica_of(shard, request.generation)?;
-        let limit = Duration::from_millis(request.limit_ms.into()).min(MAX_LIMIT);
-        let deadline = Instant::now() + limit;
+        let replica = self.find_replica(shard, request.generation)?;
+        let timeout = Duration::from_millis(request.limit_ms.into()).min(MAX_TIMEOUT);
+        let deadline = Instant::now() + timeout;
         let node = self.identity.node;
-        let unavailable = |why: String| Ok(wire::ShardQueryResponse { outcome: Some(Outcome::Unavailable(why)), node });
+        let unavailable =
+            |reason: String| Ok(wire::ShardQueryResponse { outcome: Some(Outcome::Unavailable(reason)), node });
         if let ShardQuery::Feed { topic, after: Some(after), wait_ms: wait @ 1.. } = query {
-            wait_for_feed(&replica.shard, topic, after, Duration::from_millis(wait.into()).min(limit * 3 / 4)).await;
+            wait_for_feed(&replica.shard, topic, after, Duration::from_millis(wait.into()).min(timeout * 3 / 4)).await;
         }
-        let Ok(turn) = timeout_at(deadline, self.scans.clone().acquire_owned()).await else {
+        let Ok(permit) = timeout_at(deadline, self.scan_permits.clone().acquire_owned()).await else {
             return unavailable("too many concurrent queries".into());
         };
-        // From here on the state shows every write that was acknowledged before the question.
+        // After this, the state reflects every write that was acknowledged before the query.
         match replica.group.linearize(deadline.saturating_duration_since(Instant::now())).await {
             Ok(()) => {}
             Err(ReadError::NotLeader { leader }) => {
@@ -57,25 +62,25 @@ impl Service {
             }
             Err(error) => return unavailable(error.to_string()),
         }
-        let until = deadline.into_std();
-        let asked = replica.clone();
-        let answered = tokio::task::spawn_blocking(move || {
-            // Until it is answered, even if whoever asked has gone.
-            let _turn = turn;
-            asked.shard.query(&query, until)
+        let std_deadline = deadline.into_std();
+        let task_replica = replica.clone();
+        let result = tokio::task::spawn_blocking(move || {
+            // Hold the permit until the query finishes, even if the client has disconnected.
+            let _permit = permit;
+            task_replica.shard.query(&query, std_deadline)
         });
-        let answered = answered.await;
-        if !replica.is_asked() {
+        let result = result.await;
+        if !replica.is_serving() {
             return unavailable("the replica has just stopped or moved to another node".into());
         }
-        match answered {
-            Ok(Ok(answer)) => {
-                Ok(wire::ShardQueryResponse { outcome: Some(Outcome::Answer(codec::encode(&answer))), node })
+        match result {
+            Ok(Ok(response)) => {
+                Ok(wire::ShardQueryResponse { outcome: Some(Outcome::Answer(codec::encode(&response))), node })
             }
-            Ok(Err(error @ (ShardError::BadPlace | ShardError::Foreign | ShardError::TooMuch(_)))) => {
-                Err(Status::invalid_argument(error.to_string()))
-            }
-            Ok(Err(error @ (ShardError::Starting | ShardError::TooLong(_) | ShardError::NotSealed(..)))) => {
+            Ok(Err(
+                error @ (ShardError::InvalidPosition | ShardError::WrongShard | ShardError::ResponseTooLarge(_)),
+            )) => Err(Status::invalid_argument(error.to_string())),
+            Ok(Err(error @ (ShardError::Starting | ShardError::ScanTimeout(_) | ShardError::NotSealed(..)))) => {
                 unavailable(error.to_string())
             }
             Ok(Err(error)) => {

@@ -1,4 +1,4 @@
-//! Writes: a command on its way into a shard's log.
+//! Proposes commands to a shard's Raft log.
 
 use std::time::Duration;
 
@@ -10,47 +10,50 @@ use dnc_proto::internal as wire;
 use dnc_proto::internal::shard_write_response::Outcome;
 use tonic::Status;
 
-use super::{MAX_LIMIT, Service};
+use super::{MAX_TIMEOUT, Service};
 
-/// A barrier waits for its catalog for so long: most often it is on its way.
-const CATALOG_WAIT: Duration = Duration::from_millis(500);
+/// How long a barrier waits for its catalog revision, which is usually about to arrive.
+const CATALOG_WAIT_TIMEOUT: Duration = Duration::from_millis(500);
 
 // === impl Service ===
 
 impl Service {
-    /// A status means: surely not written. What may have been written is an outcome of its own.
-    pub(super) async fn propose(&self, request: wire::ShardWriteRequest) -> Result<wire::ShardWriteResponse, Status> {
-        // What is in the log must be readable by all replicas, or they stop.
+    /// `Err` guarantees that the command was not written. An indeterminate write returns `Outcome::Unknown`.
+    pub(super) async fn handle_write(
+        &self,
+        request: wire::ShardWriteRequest,
+    ) -> Result<wire::ShardWriteResponse, Status> {
+        // An undecodable log entry would stop every replica.
         let (_, command) = codec::decode::<ShardCommand>(&request.command)
-            .map(ShardCommand::bare)
+            .map(ShardCommand::into_parts)
             .map_err(|error| Status::invalid_argument(format!("failed to decode the shard command: {error}")))?;
         let shard = ShardId(request.shard);
-        let replica = self.replica_of(shard, request.generation)?;
-        let limit = Duration::from_millis(request.limit_ms.into()).min(MAX_LIMIT);
+        let replica = self.find_replica(shard, request.generation)?;
+        let timeout = Duration::from_millis(request.limit_ms.into()).min(MAX_TIMEOUT);
         if let ShardCommand::Barrier { revision } = command {
-            self.knows_catalog(revision, limit).await?;
+            self.require_revision(revision, timeout).await?;
         }
-        let outcome = match replica.group.write(request.command, limit).await {
+        let outcome = match replica.group.write(request.command, timeout).await {
             Ok((_, reply)) => Outcome::Reply(reply),
             Err(WriteError::NotLeader { leader }) => Outcome::NotLeader(leader.unwrap_or(0)),
             Err(error @ WriteError::TooLarge { .. }) => return Err(Status::invalid_argument(error.to_string())),
-            Err(WriteError::Stopped) => return Err(not_here(shard)),
-            Err(WriteError::Held(why)) => return Err(Status::resource_exhausted(why)),
+            Err(WriteError::Stopped) => return Err(no_replica(shard)),
+            Err(WriteError::ReadOnly(reason)) => return Err(Status::resource_exhausted(reason)),
             Err(error @ WriteError::Unknown(_)) => Outcome::Unknown(error.to_string()),
         };
         Ok(wire::ShardWriteResponse { outcome: Some(outcome), node: self.identity.node })
     }
 
-    /// Refuses a barrier for a catalog that this node does not know: once it is in the log, no check is answered by an
-    /// older one, and if there is none so new, no check is answered at all.
-    async fn knows_catalog(&self, revision: u64, limit: Duration) -> Result<(), Status> {
-        let wait = CATALOG_WAIT.min(limit / 2);
+    /// Rejects a barrier for a catalog revision that this node does not have. Once a barrier is in the log, no check
+    /// may use an older catalog, so a nonexistent revision would block all checks.
+    async fn require_revision(&self, revision: u64, timeout: Duration) -> Result<(), Status> {
+        let wait = CATALOG_WAIT_TIMEOUT.min(timeout / 2);
         match self.cache.wait_for(wait, |catalog| catalog.revision >= revision).await {
             Ok(_) => Ok(()),
             Err(_) => {
-                let known = self.cache.get().catalog.revision;
+                let current = self.cache.get().catalog.revision;
                 Err(Status::invalid_argument(format!(
-                    "the barrier is for revision {revision}, but this node's catalog is at revision {known}: send \
+                    "the barrier is for revision {revision}, but this node's catalog is at revision {current}: send \
                      it the newer catalog first"
                 )))
             }
@@ -58,6 +61,6 @@ impl Service {
     }
 }
 
-pub(super) fn not_here(shard: ShardId) -> Status {
+pub(super) fn no_replica(shard: ShardId) -> Status {
     Status::not_found(format!("shard {shard} has no running replica on this node"))
 }

@@ -1,11 +1,13 @@
-//! The bloom filter in front of the live index and the records: it spares nearly every miss their look-up.
+//! A growable Bloom filter that lets nearly every miss skip the lookup in the index or the store.
 //!
-//! It never says no for a number that has suppressions or exemptions. Numbers are put in together with their records
-//! ([`Bloom::around`]); released ones stay in and cost a look-up. It grows in the background, as a rule before one miss in
-//! 10,000 costs one after all, and while it does, both sizes take every new number.
+//! It has no false negatives for numbers with suppressions or exemptions. Numbers are inserted when their records are
+//! written ([`Bloom::insert_around`]). Removed numbers stay in the filter and cost a lookup. The filter grows in the
+//! background, normally before its false positive rate reaches 1 in 10,000. While it grows, new numbers go into both
+//! the old and the new filter.
 //!
-//! fastbloom reads and writes its bits with relaxed ordering. That is enough: a number leaves the overlay only after its bits are
-//! set, and a check reads the overlay before the filter, so the overlay's synchronization orders the two.
+//! fastbloom reads and writes its bits with relaxed ordering. That is enough: a number leaves the overlay of unapplied
+//! log entries only after its bits are set, and a check reads the overlay before the filter, so the overlay's
+//! synchronization orders the two.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -25,47 +27,47 @@ const BITS_PER_NUMBER: usize = 24;
 /// Fewer than the 17 that minimize false positives: at most 25% of the bits are set, so most misses end at the first probe.
 const HASHES: u32 = 7;
 
-/// Capacity of the smallest filter, in numbers: 384 bytes, so that the filters of all shards stay close to the processor.
+/// Capacity of the smallest filter, in numbers. It takes 384 bytes, so the filters of all shards fit in the CPU cache.
 const MIN_CAPACITY: usize = 128;
 
-/// A bloom filter that can grow while it is used.
+/// A Bloom filter that can grow while it is in use.
 pub struct Bloom {
-    current: ArcSwap<Sized>,
-    /// The next size, while it is being filled.
-    growing: ArcSwapOption<Sized>,
-    /// Held while one filter takes another's place; never on the path of a check or an insert.
-    exchange: Mutex<()>,
+    current: ArcSwap<FixedFilter>,
+    /// The larger replacement filter, while it is being filled.
+    growing: ArcSwapOption<FixedFilter>,
+    /// Held while filters are swapped. Checks and inserts never take it.
+    swap_lock: Mutex<()>,
 }
 
-struct Sized {
+struct FixedFilter {
     filter: AtomicBloomFilter,
     capacity: usize,
     len: AtomicUsize,
 }
 
-/// The filter of one moment.
-pub struct Current(Guard<Arc<Sized>>);
+/// A reference to the filter that was current when it was taken.
+pub struct FilterGuard(Guard<Arc<FixedFilter>>);
 
 /// A larger filter that the caller fills with all numbers that have records.
-pub struct Growth(Arc<Sized>);
+pub struct GrowingFilter(Arc<FixedFilter>);
 
-/// How full a filter is.
+/// The size and load of a Bloom filter.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Fill {
-    /// Numbers put in (a number put in twice may count twice).
+pub struct FilterStats {
+    /// Numbers inserted. A number inserted twice may count twice.
     pub numbers: u64,
-    /// Numbers that fit.
+    /// How many numbers the filter is sized for.
     pub capacity: u64,
-    /// Share of other numbers that it lets through, estimated.
+    /// The estimated false positive rate.
     pub false_positives: f64,
-    /// Its size.
+    /// The size in bytes.
     pub bytes: u64,
 }
 
 // === impl Bloom ===
 
 impl Bloom {
-    /// A filter that holds these numbers and has room for as many more.
+    /// Creates a filter that contains `numbers`, with capacity for twice as many.
     pub fn new(numbers: &[PhoneNumber]) -> Bloom {
         let bloom = Bloom::empty(numbers.len());
         if !dnc_planted::is(Bug::FilterNotFilled) {
@@ -76,38 +78,38 @@ impl Bloom {
 
     fn empty(expected: usize) -> Bloom {
         Bloom {
-            current: ArcSwap::from_pointee(Sized::new(expected)),
+            current: ArcSwap::from_pointee(FixedFilter::new(expected)),
             growing: ArcSwapOption::empty(),
-            exchange: Mutex::new(()),
+            swap_lock: Mutex::new(()),
         }
     }
 
-    /// Whether the number may have entries; if not, it surely has none.
+    /// Returns false only if the number definitely has no entries.
     #[cfg(test)]
     pub fn may_contain(&self, number: PhoneNumber) -> bool {
         self.current().may_contain(number)
     }
 
-    /// The filter as it is now, for many numbers. What is put in later may be missing from it.
-    pub fn current(&self) -> Current {
-        Current(self.current.load())
+    /// Returns the current filter, for a series of lookups. It may miss later inserts.
+    pub fn current(&self) -> FilterGuard {
+        FilterGuard(self.current.load())
     }
 
-    /// Carries out a write after which these numbers have records.
+    /// Runs `write`, which creates records for `numbers`, and inserts the numbers both before and after it.
     ///
-    /// They are put in before it, so that whoever can see a record finds its number. And once more behind it: a larger
-    /// filter that began to grow meanwhile is filled with what was there before the write, and took them from nobody.
-    /// Until then they are in the overlay, which lets go of an entry after its write.
-    pub fn around<T, E>(&self, numbers: &[PhoneNumber], write: impl FnOnce() -> Result<T, E>) -> Result<T, E> {
+    /// The first insert ensures that any reader who can see a record also finds its number. The second covers a larger
+    /// filter that started growing in between and was filled from the state before the write. Until then, the numbers
+    /// are in the overlay, which drops an entry only after its write.
+    pub fn insert_around<T, E>(&self, numbers: &[PhoneNumber], write: impl FnOnce() -> Result<T, E>) -> Result<T, E> {
         let insert = || numbers.iter().for_each(|number| self.insert(*number));
         insert();
-        let written = write()?;
+        let result = write()?;
         insert();
-        Ok(written)
+        Ok(result)
     }
 
     fn insert(&self, number: PhoneNumber) {
-        // The next size is looked at first: if it has just become the current one, the insert below finds it there.
+        // Load the growing filter first. If it has just become the current one, the last insert below reaches it.
         let growing = self.growing.load();
         if let Some(next) = growing.as_ref().filter(|_| !dnc_planted::is(Bug::FilterMissesAdds)) {
             next.insert(number);
@@ -115,37 +117,37 @@ impl Bloom {
         self.current.load().insert(number);
     }
 
-    /// Begins to grow when the filter is three quarters full and is not growing already.
-    pub fn grow(&self) -> Option<Growth> {
-        let _held = self.exchange.lock();
+    /// Starts growing if the filter is at least 75% full and is not already growing.
+    pub fn start_growth(&self) -> Option<GrowingFilter> {
+        let _guard = self.swap_lock.lock();
         let current = self.current.load();
         let len = current.len.load(Ordering::Relaxed);
         if len * 4 < current.capacity * 3 || self.growing.load().is_some() {
             return None;
         }
-        let next = Arc::new(Sized::new(len.max(current.capacity)));
+        let next = Arc::new(FixedFilter::new(len.max(current.capacity)));
         self.growing.store(Some(next.clone()));
-        Some(Growth(next))
+        Some(GrowingFilter(next))
     }
 
-    /// Ends growing: the larger filter, filled, takes over.
-    pub fn grown(&self, growth: Growth) {
-        let _held = self.exchange.lock();
+    /// Replaces the current filter with the larger one, which must have been filled.
+    pub fn finish_growth(&self, growth: GrowingFilter) {
+        let _guard = self.swap_lock.lock();
         self.current.store(growth.0);
         self.growing.store(None);
     }
 
-    /// Gives growing up, after an error; a later insert tries again.
-    pub fn give_up(&self) {
-        let _held = self.exchange.lock();
+    /// Abandons growth after an error. A later insert tries again.
+    pub fn abort_growth(&self) {
+        let _guard = self.swap_lock.lock();
         self.growing.store(None);
     }
 
-    /// How full it is.
-    pub fn fill(&self) -> Fill {
+    /// Returns the current filter's size and load.
+    pub fn stats(&self) -> FilterStats {
         let current = self.current.load();
         let numbers = current.len.load(Ordering::Relaxed);
-        Fill {
+        FilterStats {
             numbers: numbers as u64,
             capacity: current.capacity as u64,
             false_positives: current.filter.expected_false_pos(numbers),
@@ -154,10 +156,11 @@ impl Bloom {
     }
 }
 
-// === impl Current ===
+// === impl FilterGuard ===
 
-impl Current {
-    /// Whether no number has entries. Numbers are counted before their record is written, so whoever must see one sees that there are some.
+impl FilterGuard {
+    /// Whether no number has entries. A number is counted before its record is written, so a reader that must see the
+    /// record never finds the filter empty.
     #[inline]
     pub fn is_empty(&self) -> bool {
         self.0.len.load(Ordering::Relaxed) == 0
@@ -165,33 +168,33 @@ impl Current {
 
     /// Prefetches the word that a lookup of this number reads first.
     #[inline]
-    pub fn fetch(&self, number: PhoneNumber) {
+    pub fn prefetch(&self, number: PhoneNumber) {
         prefetch::to_l2(self.0.filter.as_slice(), self.0.first_word(number));
     }
 
-    /// Whether the number may have entries; if not, it had none at that moment.
+    /// Returns false only if the number had no entries when this guard was taken.
     #[inline]
     pub fn may_contain(&self, number: PhoneNumber) -> bool {
         self.0.filter.contains_hash(hash(number))
     }
 }
 
-// === impl Growth ===
+// === impl GrowingFilter ===
 
-impl Growth {
-    /// Puts a number in.
+impl GrowingFilter {
+    /// Inserts a number into the larger filter.
     pub fn insert(&self, number: PhoneNumber) {
         self.0.insert(number);
     }
 }
 
-// === impl Sized ===
+// === impl FixedFilter ===
 
-impl Sized {
-    fn new(expected: usize) -> Sized {
+impl FixedFilter {
+    fn new(expected: usize) -> FixedFilter {
         let capacity = expected.saturating_mul(2).max(MIN_CAPACITY);
         let filter = AtomicBloomFilter::with_num_bits(capacity * BITS_PER_NUMBER).hashes(HASHES);
-        Sized { filter, capacity, len: AtomicUsize::new(0) }
+        FixedFilter { filter, capacity, len: AtomicUsize::new(0) }
     }
 
     fn insert(&self, number: PhoneNumber) {
@@ -228,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn no_number_that_was_put_in_is_ever_missed_also_while_growing() {
+    fn no_false_negatives_while_growing() {
         let bloom = Bloom::empty(0);
         assert!(bloom.current().is_empty());
         let mut growth = None;
@@ -236,13 +239,13 @@ mod tests {
         for i in 0..100_000 {
             bloom.insert(number(i));
             if growth.is_none() {
-                growth = bloom.grow().map(|g| (g, i));
+                growth = bloom.start_growth().map(|g| (g, i));
             }
-            // The filler is behind: it finishes 1,000 inserts later.
+            // Simulate a slow background fill that finishes 1,000 inserts later.
             if growth.as_ref().is_some_and(|(_, since)| i > since + 1_000) {
                 let (g, since) = growth.take().expect("checked");
                 (0..=since).for_each(|i| g.insert(number(i)));
-                bloom.grown(g);
+                bloom.finish_growth(g);
                 grew += 1;
             }
             assert!(!bloom.current().is_empty() && bloom.may_contain(number(i)));
@@ -252,16 +255,16 @@ mod tests {
     }
 
     #[test]
-    fn at_capacity_the_error_rate_is_as_promised() {
+    fn false_positive_rate_at_capacity_meets_target() {
         let bloom = Bloom::empty(50_000);
         (0..100_000).for_each(|i| bloom.insert(number(i)));
-        let wrong = (1_000_000..2_000_000).filter(|i| bloom.may_contain(number(*i))).count();
-        // One in 10,000 of a million is 100; chance stays well below twice that.
-        assert!(wrong < 200, "{wrong} of a million");
-        let fill = bloom.fill();
-        assert_eq!(fill.capacity, 100_000);
-        assert!(fill.numbers > 99_900 && fill.numbers <= 100_000, "{fill:?}");
-        assert!((0.00005..0.0002).contains(&fill.false_positives), "{fill:?}");
+        let false_positives = (1_000_000..2_000_000).filter(|i| bloom.may_contain(number(*i))).count();
+        // A rate of 1 in 10,000 gives 100 per million. Random variation stays well below twice that.
+        assert!(false_positives < 200, "{false_positives} of a million");
+        let stats = bloom.stats();
+        assert_eq!(stats.capacity, 100_000);
+        assert!(stats.numbers > 99_900 && stats.numbers <= 100_000, "{stats:?}");
+        assert!((0.00005..0.0002).contains(&stats.false_positives), "{stats:?}");
     }
 
     #[test]
@@ -290,26 +293,27 @@ mod tests {
     #[test]
     fn the_prefetched_word_holds_a_bit_of_the_number() {
         for i in 0..100 {
-            let sized = Sized::new(10_000);
-            sized.insert(number(i));
-            assert_ne!(sized.filter.as_slice()[sized.first_word(number(i))].load(Ordering::Relaxed), 0);
+            let fixed = FixedFilter::new(10_000);
+            fixed.insert(number(i));
+            assert_ne!(fixed.filter.as_slice()[fixed.first_word(number(i))].load(Ordering::Relaxed), 0);
         }
     }
 
-    /// Grows a filter step by step, as the background does: it begins, reads what is written, and takes over.
+    /// Simulates background growth in 3 steps: start, fill from the written numbers, and swap. The flag is true once
+    /// the filter is filled.
     #[derive(Default)]
-    struct Filler(Option<(Growth, bool)>);
+    struct Filler(Option<(GrowingFilter, bool)>);
 
     impl Filler {
         fn step(&mut self, bloom: &Bloom, written: &[PhoneNumber]) {
             self.0 = match self.0.take() {
-                None => bloom.grow().map(|growth| (growth, false)),
+                None => bloom.start_growth().map(|growth| (growth, false)),
                 Some((growth, false)) => {
                     written.iter().for_each(|number| growth.insert(*number));
                     Some((growth, true))
                 }
                 Some((growth, true)) => {
-                    bloom.grown(growth);
+                    bloom.finish_growth(growth);
                     None
                 }
             };
@@ -320,7 +324,7 @@ mod tests {
         #![proptest_config(ProptestConfig { cases: 32, ..ProptestConfig::default() })]
 
         #[test]
-        fn a_written_number_is_found_however_the_filter_grows_beside_its_write(
+        fn written_number_is_found_under_concurrent_growth(
             writes in proptest::collection::vec((1u64..600, 0usize..9, 0usize..4), 1..12),
         ) {
             let (bloom, mut filler) = (Bloom::new(&[]), Filler::default());
@@ -328,13 +332,13 @@ mod tests {
             for (count, before, after) in writes {
                 let from = written.len() as u64;
                 let new: Vec<PhoneNumber> = (from..from + count).map(number).collect();
-                let done: Result<(), Infallible> = bloom.around(&new, || {
+                let result: Result<(), Infallible> = bloom.insert_around(&new, || {
                     (0..before).for_each(|_| filler.step(&bloom, &written));
                     written.extend(&new);
                     (0..after).for_each(|_| filler.step(&bloom, &written));
                     Ok(())
                 });
-                prop_assert!(done.is_ok());
+                prop_assert!(result.is_ok());
                 for _ in 0..4 {
                     let filter = bloom.current();
                     prop_assert_eq!(written.iter().find(|number| !filter.may_contain(**number)), None);

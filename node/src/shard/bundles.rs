@@ -1,7 +1,8 @@
-//! Bundles: entries that one command added and that are alike in all that indexes go by, as those of a file mostly are. Each index has one
-//! key for all of them, and what most of them have in common altogether is stored once: keys and bytes are what the store's work is counted in.
+//! A bundle is a group of suppressions that one command added and that have equal indexed fields, as most rows of a
+//! file do. Each index has one key for the whole bundle, and the members' common fields are stored once, because the
+//! store's cost depends on keys and bytes.
 //!
-//! An entry that is changed or removed leaves its bundle first, and has a record and index keys of its own from then on.
+//! An entry leaves its bundle before it is changed or removed. From then on, it has its own record and index keys.
 
 use std::ops::ControlFlow;
 use std::vec;
@@ -12,166 +13,173 @@ use dnc_core::suppression::Suppression;
 use dnc_proto::internal::SuppressionDetails;
 use prost::Message;
 
-use super::keys::{self, BundleId, EntryName, Place};
-use super::records::{hash, said};
-use super::{ShardError, caught, scan_from};
+use super::keys::{self, BundleId, IndexPosition, SuppressionKey};
+use super::records::{hash_text, suppression_details};
+use super::{ShardError, scan_from, try_scan};
 
-/// Most entries of a bundle. Whenever one leaves, the others are written again.
+/// Maximum entries per bundle. The member list is rewritten whenever an entry leaves.
 pub const MAX_MEMBERS: usize = 64;
-/// Entries of a time that has so many bundles are bundled no more: who pages through an index reads all bundles of a time for each page.
-/// Times that come with a file can be days, with any number of entries.
-pub const MAX_AT_ONCE: usize = 64;
+/// Once a timestamp has this many bundles, further entries are not bundled, because each page of an index scan reads
+/// all bundles of a timestamp. Timestamps from a file can be plain dates, shared by any number of entries.
+pub const MAX_BUNDLES_PER_TIMESTAMP: usize = 64;
 
-/// What indexes go by. The order of these fields is that in which the bundles of a command are numbered, by all releases.
+/// The indexed fields of a suppression. The field order determines how a command's bundles are numbered, and must be
+/// the same in all releases.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Attributes {
+pub struct IndexedFields {
     pub tenant: TenantId,
     pub added_ms: u64,
     pub verified_ms: u64,
-    /// Hash of the reason.
-    pub why: u128,
-    /// Hash of who added it.
-    pub who: u128,
+    /// Hash of the reason text.
+    pub reason_hash: u128,
+    /// Hash of the name of the user or system that added the entry.
+    pub added_by_hash: u128,
 }
 
-/// The entries of a bundle: their places without a time, one after the other.
+/// A bundle's member list: the concatenated index positions of its entries, without timestamps.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Members(pub Vec<u8>);
 
-/// Entries of bundles in one index, in the order of their places.
-pub struct Bundled<'v> {
+/// Iterates over the bundled entries of one index, in index order.
+pub struct BundleCursor<'v> {
     view: &'v ReadView<'v>,
     prefix: &'v [u8],
-    /// No place before this one is wanted; none if all were read.
+    /// The lowest position still to be read, or `None` at the end.
     from: Option<Vec<u8>>,
-    /// No later time is wanted.
-    last: u64,
-    /// The places of the time that was read last.
-    ready: vec::IntoIter<Vec<u8>>,
+    /// The inclusive upper bound on timestamps.
+    last_ms: u64,
+    /// The remaining positions of the most recently read timestamp.
+    buffered: vec::IntoIter<Vec<u8>>,
 }
 
-/// What is stored once for the entries of a bundle. It stays until the last of them leaves, so it has no words that were said of only some:
-/// these would outlast an erasure.
-pub fn common<'s>(
+/// Returns the record that a bundle's entries share. It is kept until the last entry leaves, so it omits text that only
+/// some entries have, which would otherwise survive their erasure.
+pub fn shared_record<'s>(
     first: &Suppression,
     mut others: impl Iterator<Item = &'s Suppression>,
 ) -> Result<Suppression, ShardError> {
     if others.all(|other| other.details == first.details) {
         return Ok(first.clone());
     }
-    let SuppressionDetails { reason, added_by, .. } = said(first)?;
+    let SuppressionDetails { reason, added_by, .. } = suppression_details(first)?;
     let details = SuppressionDetails { reason, added_by, ..SuppressionDetails::default() }.encode_to_vec();
     Ok(Suppression { details, ..first.clone() })
 }
 
-// === impl Attributes ===
+// === impl IndexedFields ===
 
-impl Attributes {
-    /// Those of a suppression.
-    pub fn of(suppression: &Suppression) -> Result<Attributes, ShardError> {
-        let said = said(suppression)?;
+impl IndexedFields {
+    /// Extracts the indexed fields of `suppression`.
+    pub fn from_suppression(suppression: &Suppression) -> Result<IndexedFields, ShardError> {
+        let details = suppression_details(suppression)?;
         let Suppression { tenant, added_ms, verified_ms, .. } = *suppression;
-        Ok(Attributes { tenant, added_ms, verified_ms, why: hash(&said.reason), who: hash(&said.added_by) })
+        Ok(IndexedFields {
+            tenant,
+            added_ms,
+            verified_ms,
+            reason_hash: hash_text(&details.reason),
+            added_by_hash: hash_text(&details.added_by),
+        })
     }
 
-    /// Each index with its hash and its time.
+    /// The key prefix, hash and timestamp for each index.
     fn indexes(&self) -> [(u8, Option<u128>, u64); 4] {
         [
-            (keys::ADDED, None, self.added_ms),
-            (keys::WHY, Some(self.why), self.added_ms),
-            (keys::WHO, Some(self.who), self.added_ms),
-            (keys::VERIFIED, None, self.verified_ms),
+            (keys::BY_ADDED_TIME, None, self.added_ms),
+            (keys::BY_REASON, Some(self.reason_hash), self.added_ms),
+            (keys::BY_AUTHOR, Some(self.added_by_hash), self.added_ms),
+            (keys::BY_VERIFIED_TIME, None, self.verified_ms),
         ]
     }
 
-    /// The index keys of an entry alone.
-    pub fn keys_of(&self, name: EntryName) -> [Vec<u8>; 4] {
-        self.indexes().map(|(table, hash, ms)| name.indexed(table, hash, ms))
+    /// The index keys of an unbundled entry.
+    pub fn entry_keys(&self, entry_key: SuppressionKey) -> [Vec<u8>; 4] {
+        self.indexes().map(|(table, hash, ms)| entry_key.index_key(table, hash, ms))
     }
 
-    /// How many bundles there are of these times, counted up to [`MAX_AT_ONCE`].
-    pub fn bundles(&self, state: &Keyspace) -> Result<usize, ShardError> {
-        let bundles = |table, ms: u64| {
-            let of_time = [keys::bundles(table, self.tenant, None).as_slice(), &ms.to_be_bytes()].concat();
-            let mut bundles = 0;
-            scan_from(state, &of_time, &of_time, |_, _| {
-                bundles += 1;
-                Ok(if bundles < MAX_AT_ONCE { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
+    /// Counts the bundles with the same timestamps, up to [`MAX_BUNDLES_PER_TIMESTAMP`].
+    pub fn count_bundles(&self, state: &Keyspace) -> Result<usize, ShardError> {
+        let count = |table, ms: u64| {
+            let prefix = [keys::bundles(table, self.tenant, None).as_slice(), &ms.to_be_bytes()].concat();
+            let mut count = 0;
+            scan_from(state, &prefix, &prefix, |_, _| {
+                count += 1;
+                Ok(if count < MAX_BUNDLES_PER_TIMESTAMP { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
             })?;
-            Ok::<_, ShardError>(bundles)
+            Ok::<_, ShardError>(count)
         };
-        Ok(bundles(keys::ADDED, self.added_ms)?.max(bundles(keys::VERIFIED, self.verified_ms)?))
+        Ok(count(keys::BY_ADDED_TIME, self.added_ms)?.max(count(keys::BY_VERIFIED_TIME, self.verified_ms)?))
     }
 
     /// The index keys of a bundle.
-    pub fn keys_of_bundle(&self, id: BundleId) -> [Vec<u8>; 4] {
-        self.indexes().map(|(table, hash, ms)| id.indexed(table, self.tenant, hash, ms))
+    pub fn bundle_keys(&self, id: BundleId) -> [Vec<u8>; 4] {
+        self.indexes().map(|(table, hash, ms)| id.index_key(table, self.tenant, hash, ms))
     }
 }
 
 // === impl Members ===
 
 impl Members {
-    pub fn new(names: impl Iterator<Item = EntryName>) -> Members {
-        Members(names.flat_map(|name| name.place(None).to_bytes()).collect())
+    pub fn new(entry_keys: impl Iterator<Item = SuppressionKey>) -> Members {
+        Members(entry_keys.flat_map(|entry_key| entry_key.position(None).to_bytes()).collect())
     }
 
-    /// An entry is no longer among them.
-    pub fn leave(&mut self, name: EntryName) {
-        let leaving = name.place(None).to_bytes();
-        let stay = self.places().filter(|place| *place != leaving);
-        self.0 = stay.flatten().copied().collect();
+    /// Removes an entry from the list.
+    pub fn remove(&mut self, entry_key: SuppressionKey) {
+        let removed = entry_key.position(None).to_bytes();
+        let remaining = self.positions().filter(|position| *position != removed);
+        self.0 = remaining.flatten().copied().collect();
     }
 
-    fn places(&self) -> impl Iterator<Item = &[u8]> {
-        self.0.chunks(Place::NAMED)
+    fn positions(&self) -> impl Iterator<Item = &[u8]> {
+        self.0.chunks(IndexPosition::UNTIMED_LEN)
     }
 }
 
-// === impl Bundled ===
+// === impl BundleCursor ===
 
-impl<'v> Bundled<'v> {
-    /// Those of the index with this prefix, from a place on, and until a time.
-    pub fn new(view: &'v ReadView<'v>, prefix: &'v [u8], from: &[u8], last: u64) -> Bundled<'v> {
-        Bundled { view, prefix, from: Some(from.to_vec()), last, ready: Vec::new().into_iter() }
+impl<'v> BundleCursor<'v> {
+    /// Iterates over the index with `prefix`, from position `from` through timestamp `last_ms`.
+    pub fn new(view: &'v ReadView<'v>, prefix: &'v [u8], from: &[u8], last_ms: u64) -> BundleCursor<'v> {
+        BundleCursor { view, prefix, from: Some(from.to_vec()), last_ms, buffered: Vec::new().into_iter() }
     }
 
-    /// The next place, if it is before this one.
+    /// Returns the next position, unless it is at or after `limit`.
     pub fn next_before(&mut self, limit: Option<&[u8]>) -> Result<Option<Vec<u8>>, ShardError> {
-        if self.ready.as_slice().is_empty() {
-            self.ready = self.read()?.into_iter();
+        if self.buffered.as_slice().is_empty() {
+            self.buffered = self.read_next_positions()?.into_iter();
         }
-        let is_before = |place: &Vec<u8>| limit.is_none_or(|limit| place.as_slice() < limit);
-        Ok(if self.ready.as_slice().first().is_some_and(is_before) { self.ready.next() } else { None })
+        let is_before = |position: &Vec<u8>| limit.is_none_or(|limit| position.as_slice() < limit);
+        Ok(if self.buffered.as_slice().first().is_some_and(is_before) { self.buffered.next() } else { None })
     }
 
-    /// The places of the next time at which there are any.
-    fn read(&mut self) -> Result<Vec<Vec<u8>>, ShardError> {
-        let mut places = Vec::new();
-        while let Some(from) = self.from.take_if(|_| places.is_empty()) {
-            let Some((ms, bundles)) = self.next_time(&from)? else { break };
+    /// Reads the sorted positions of the next timestamp that has any.
+    fn read_next_positions(&mut self) -> Result<Vec<Vec<u8>>, ShardError> {
+        let mut positions = Vec::new();
+        while let Some(from) = self.from.take_if(|_| positions.is_empty()) {
+            let Some((ms, bundles)) = self.next_timestamp(&from)? else { break };
             let time = ms.to_be_bytes();
             for id in bundles {
-                let members = Members(self.view.get(&id.members())?.ok_or(ShardError::Index)?);
-                places.extend(members.places().map(|place| [time.as_slice(), place].concat()));
+                let members = Members(self.view.get(&id.members_key())?.ok_or(ShardError::Inconsistent)?);
+                positions.extend(members.positions().map(|position| [time.as_slice(), position].concat()));
             }
-            places.retain(|place| *place >= from);
-            places.sort_unstable();
+            positions.retain(|position| *position >= from);
+            positions.sort_unstable();
             self.from = ms.checked_add(1).map(|next| next.to_be_bytes().to_vec());
         }
-        Ok(places)
+        Ok(positions)
     }
 
-    /// The next time at which something was bundled, and all bundles of it.
-    fn next_time(&self, from: &[u8]) -> Result<Option<(u64, Vec<BundleId>)>, ShardError> {
+    /// Returns the next timestamp that has bundles, with their IDs.
+    fn next_timestamp(&self, from: &[u8]) -> Result<Option<(u64, Vec<BundleId>)>, ShardError> {
         let mut found: Option<(u64, Vec<BundleId>)> = None;
         let time = &from[..from.len().min(size_of::<u64>())];
         let start = [self.prefix, time].concat();
-        caught(
+        try_scan(
             |each| self.view.scan_from(self.prefix, &start, each),
             |key, _| {
-                let (ms, id) = BundleId::parse_indexed(&key[self.prefix.len()..])?;
-                if ms > self.last || found.as_ref().is_some_and(|(first, _)| ms != *first) {
+                let (ms, id) = BundleId::parse_index_suffix(&key[self.prefix.len()..])?;
+                if ms > self.last_ms || found.as_ref().is_some_and(|(first, _)| ms != *first) {
                     return Ok(ControlFlow::Break(()));
                 }
                 let (_, bundles) = found.get_or_insert_with(|| (ms, Vec::new()));

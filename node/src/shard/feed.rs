@@ -1,96 +1,109 @@
-//! The feeds of a shard ([`dnc_core::feed`]).
+//! Storage of a shard's event feeds ([`dnc_core::feed`]). Events are numbered consecutively. Each entry contains one
+//! command's events and is keyed by the position of the last one.
 
 use std::ops::ControlFlow;
 
 use dnc_consensus::{Keyspace, Transition};
 use dnc_core::codec;
-use dnc_core::feed::{FeedEntry, FeedPage, KEEP_MS, Topic};
+use dnc_core::feed::{FeedEntry, FeedPage, RETENTION_MS, Topic};
 use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
 use serde::{Deserialize, Serialize};
 
-use super::loaded::Loaded;
+use super::loaded::LoadedState;
 use super::records::read_or_default;
 use super::{ShardError, keys, scan_from};
 
-/// Events after which a page ends.
-const PAGE: u64 = 1_000;
-/// Entries that one command deletes for their age: neither a long pause nor one wrong clock takes much at once.
-const AGED: usize = 16;
+/// A page ends once it has this many events.
+const MAX_PAGE_EVENTS: u64 = 1_000;
+/// Maximum entries that one command deletes because of their age, so that neither a long pause nor one wrong clock
+/// deletes many at a time.
+const MAX_EXPIRED_PER_APPEND: usize = 16;
 
-/// How far a feed reaches.
+/// The position range and size of a feed.
 #[derive(Default, Serialize, Deserialize)]
 struct Extent {
-    /// Reading starts here, behind the tombstones.
+    /// Scans start here, to skip the tombstones of deleted entries.
     begin: u64,
     end: u64,
     bytes: u64,
-    /// The time of the oldest entry: while that is recent and there is room, none is read.
+    /// The time of the oldest entry. While it is recent and the feed is within its size limit, an append reads no
+    /// entries.
     oldest_ms: u64,
 }
 
-/// As much of an entry as says whether it stays.
+/// The part of an entry that is needed to decide whether it has expired.
 #[derive(Deserialize)]
-struct Dated {
+struct EntryTimestamp {
     at_ms: u64,
 }
 
-/// Adds an entry, and deletes the oldest ones that are beyond `room` or their time.
-pub fn append(tx: &mut Transition<'_>, topic: Topic, entry: &FeedEntry, room: u64) -> Result<(), ShardError> {
-    let events = entry.events();
+/// Appends an entry, and deletes the oldest ones that exceed `max_bytes` or the retention period.
+pub fn append(tx: &mut Transition<'_>, topic: Topic, entry: &FeedEntry, max_bytes: u64) -> Result<(), ShardError> {
+    let events = entry.event_count();
     if events == 0 {
         return Ok(());
     }
     let mut extent: Extent = read_or_default(tx.state(), &keys::feed_extent(topic))?;
     let value = codec::encode(entry);
     (extent.end, extent.bytes) = (extent.end + events, extent.bytes + value.len() as u64);
-    let is_old = |at_ms: u64| at_ms.saturating_add(KEEP_MS) < entry.at_ms;
-    let mut gone = Vec::new();
-    if extent.bytes > room || is_old(extent.oldest_ms) {
+    let is_old = |at_ms: u64| at_ms.saturating_add(RETENTION_MS) < entry.at_ms;
+    let mut evicted = Vec::new();
+    if extent.bytes > max_bytes || is_old(extent.oldest_ms) {
         extent.oldest_ms = entry.at_ms;
         scan_from(tx.state(), &keys::feed(topic), &keys::feed_entry(topic, extent.begin + 1), |key, value| {
-            let Dated { at_ms } = codec::decode(value)?;
-            if extent.bytes <= room && (!is_old(at_ms) || gone.len() >= AGED) {
+            let EntryTimestamp { at_ms } = codec::decode(value)?;
+            if extent.bytes <= max_bytes && (!is_old(at_ms) || evicted.len() >= MAX_EXPIRED_PER_APPEND) {
                 extent.oldest_ms = at_ms;
                 return Ok(ControlFlow::Break(()));
             }
             extent.begin = keys::parse_feed_entry(key)?;
-            extent.bytes = extent.bytes.checked_sub(value.len() as u64).ok_or(ShardError::Index)?;
-            gone.push(key.to_vec());
+            extent.bytes = extent.bytes.checked_sub(value.len() as u64).ok_or(ShardError::Inconsistent)?;
+            evicted.push(key.to_vec());
             Ok(ControlFlow::Continue(()))
         })?;
     }
-    gone.iter().for_each(|key| tx.delete(key));
+    evicted.iter().for_each(|key| tx.delete(key));
     tx.put(&keys::feed_entry(topic, extent.end), &value);
     tx.put(&keys::feed_extent(topic), &codec::encode(&extent));
     Ok(())
 }
 
-/// The entries behind a place; without one, only how far the feed reaches.
+/// Returns the entries after position `after`. If it is `None`, returns only the feed's range.
 pub fn page(state: &Keyspace, topic: Topic, after: Option<u64>, barrier: u64) -> Result<FeedPage, ShardError> {
     let Extent { begin, end, .. } = read_or_default(state, &keys::feed_extent(topic))?;
     let mut page = FeedPage { begin, end, entries: Vec::new(), barrier };
     let Some(after) = after.map(|after| after.max(begin)).filter(|after| *after < end) else { return Ok(page) };
     scan_from(state, &keys::feed(topic), &keys::feed_entry(topic, after + 1), |key, value| {
-        let (place, entry): (u64, FeedEntry) = (keys::parse_feed_entry(key)?, codec::decode(value)?);
-        // The feed goes on while it is read, at both ends.
-        let before = place.checked_sub(entry.events()).ok_or(ShardError::Index)?;
-        if page.entries.is_empty() && before > after {
-            page.begin = before;
+        let (position, entry): (u64, FeedEntry) = (keys::parse_feed_entry(key)?, codec::decode(value)?);
+        // Entries may be appended and deleted during the scan.
+        let entry_start = position.checked_sub(entry.event_count()).ok_or(ShardError::Inconsistent)?;
+        if page.entries.is_empty() && entry_start > after {
+            page.begin = entry_start;
         }
-        page.end = page.end.max(place);
-        page.entries.push((place, entry));
-        Ok(if place >= end || place - after >= PAGE { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+        page.end = page.end.max(position);
+        page.entries.push((position, entry));
+        Ok(if position >= end || position - after >= MAX_PAGE_EVENTS {
+            ControlFlow::Break(())
+        } else {
+            ControlFlow::Continue(())
+        })
     })?;
     Ok(page)
 }
 
-/// A number's opt-out events up to a position, where the entry of a new opt-out ends.
-pub fn of_number(loaded: &Loaded, tenant: TenantId, number: PhoneNumber, through: u64) -> Result<FeedPage, ShardError> {
+/// Returns a number's opt-out events up to `through`, which is the position of a new opt-out's feed entry.
+pub fn events_for_number(
+    loaded: &LoadedState,
+    tenant: TenantId,
+    number: PhoneNumber,
+    through: u64,
+) -> Result<FeedPage, ShardError> {
     let (state, topic) = (&loaded.state, Topic::OptOuts);
     let Extent { begin, end, .. } = read_or_default(state, &keys::feed_extent(topic))?;
-    // A number's first opt-out has no earlier events. An entry that is removed meanwhile is in the filter before it leaves the index.
-    let is_first = loaded.suppressions(number, tenant, None).len() == 1 && !loaded.may_have_past(number);
+    // A number's first opt-out has no earlier events. A concurrently removed entry enters the Bloom filter of ended
+    // entries before it leaves the index.
+    let is_first = loaded.suppressions(number, tenant, None).len() == 1 && !loaded.may_have_ended_entries(number);
     let (encoded, mut entries) = (codec::encode(&number), Vec::new());
     let finder = memchr::memmem::Finder::new(&encoded[1..]);
     let first = if is_first { through } else { begin + 1 };
@@ -100,10 +113,10 @@ pub fn of_number(loaded: &Loaded, tenant: TenantId, number: PhoneNumber, through
             return Ok(ControlFlow::Break(()));
         }
         if finder.find(value).is_some() {
-            entries.extend(codec::decode::<FeedEntry>(value)?.of_number(position, tenant, number));
+            entries.extend(codec::decode::<FeedEntry>(value)?.events_for_number(position, tenant, number));
         }
-        if entries.len() as u64 > PAGE {
-            Err(ShardError::TooMuch(entries.len()))
+        if entries.len() as u64 > MAX_PAGE_EVENTS {
+            Err(ShardError::ResponseTooLarge(entries.len()))
         } else {
             Ok(ControlFlow::Continue(()))
         }

@@ -1,37 +1,37 @@
-//! The journal: records that wait for the archive of the audit log ([`dnc_core::journal`]).
+//! The journal: a shard's queue of audit records that have not been archived yet ([`dnc_core::journal`]).
 
 use std::ops::ControlFlow;
 
 use dnc_consensus::{Keyspace, Transition};
 use dnc_core::audit::Actor;
 use dnc_core::codec;
-use dnc_core::exemption::{Exemption, Ground};
+use dnc_core::exemption::{Basis, Exemption};
 use dnc_core::ids::{Position, RegistryId, RequestId, TenantId};
-use dnc_core::journal::{Changes, Event, JournalEntry, JournalPage};
+use dnc_core::journal::{EventGroup, JournalEntry, JournalEvent, JournalPage};
 use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::Suppression;
 use serde::{Deserialize, Serialize};
 
-use super::apply::Rules;
-use super::query::MAX_BYTES;
-use super::records::{read_or_default, said, said_of_exemption};
+use super::apply::ApplyRules;
+use super::query::MAX_RESPONSE_BYTES;
+use super::records::{exemption_details, read_or_default, suppression_details};
 use super::{ShardError, keys, scan_from};
 
-/// Where the journal begins, and how much it holds.
+/// The start and size of the journal.
 #[derive(Default, Serialize, Deserialize)]
 struct Extent {
-    /// No entry lies below this index of the log. Reading starts here, behind the tombstones.
+    /// No entry has a lower log index. Scans start here, to skip the tombstones of deleted entries.
     first: u64,
     bytes: u64,
 }
 
-/// What one command changes, on its way into the journal.
-pub struct Notes {
-    by: Actor,
-    changes: Vec<Changes>,
+/// Collects one command's changes for the journal.
+pub struct AuditBuffer {
+    actor: Actor,
+    changes: Vec<EventGroup>,
 }
 
-/// How many bytes wait.
+/// The size of the journal in bytes.
 pub fn bytes(state: &Keyspace) -> Result<u64, ShardError> {
     Ok(read_or_default::<Extent>(state, &[keys::JOURNAL_EXTENT])?.bytes)
 }
@@ -46,12 +46,12 @@ pub fn append(tx: &mut Transition<'_>, entry: &JournalEntry) -> Result<(), Shard
     Ok(())
 }
 
-/// Deletes the entries up to one, if that is there. After a recovery without a majority it may not be, and then those below its index
-/// may be others than were archived.
+/// Deletes the entries up to and including `through`, but only if that entry exists. After a recovery without a quorum
+/// it may not, and then the earlier entries may differ from those that were archived.
 pub fn trim(tx: &mut Transition<'_>, through: Position) -> Result<(), ShardError> {
     let mut extent: Extent = read_or_default(tx.state(), &[keys::JOURNAL_EXTENT])?;
     let (last, mut archived) = (keys::journal(through), Vec::new());
-    walk(tx.state(), &extent, |key, value| {
+    scan_entries(tx.state(), &extent, |key, value| {
         if key > last.as_slice() {
             return Ok(ControlFlow::Break(()));
         }
@@ -63,19 +63,19 @@ pub fn trim(tx: &mut Transition<'_>, through: Position) -> Result<(), ShardError
     }
     for (key, bytes) in archived {
         tx.delete(&key);
-        extent.bytes = extent.bytes.checked_sub(bytes).ok_or(ShardError::Index)?;
+        extent.bytes = extent.bytes.checked_sub(bytes).ok_or(ShardError::Inconsistent)?;
     }
     extent.first = through.index + 1;
     tx.put(&[keys::JOURNAL_EXTENT], &codec::encode(&extent));
     Ok(())
 }
 
-/// The oldest entries, as many as an answer holds.
+/// Returns the oldest entries, up to the response size limit.
 pub fn page(state: &Keyspace) -> Result<JournalPage, ShardError> {
     let (mut page, mut bytes) = (JournalPage::default(), 0);
-    walk(state, &read_or_default(state, &[keys::JOURNAL_EXTENT])?, |key, value| {
+    scan_entries(state, &read_or_default(state, &[keys::JOURNAL_EXTENT])?, |key, value| {
         bytes += value.len();
-        if bytes > MAX_BYTES && !page.entries.is_empty() {
+        if bytes > MAX_RESPONSE_BYTES && !page.entries.is_empty() {
             page.more = true;
             return Ok(ControlFlow::Break(()));
         }
@@ -85,68 +85,79 @@ pub fn page(state: &Keyspace) -> Result<JournalPage, ShardError> {
     Ok(page)
 }
 
-fn walk(
+fn scan_entries(
     state: &Keyspace,
     extent: &Extent,
-    each: impl FnMut(&[u8], &[u8]) -> Result<ControlFlow<()>, ShardError>,
+    visit: impl FnMut(&[u8], &[u8]) -> Result<ControlFlow<()>, ShardError>,
 ) -> Result<(), ShardError> {
-    scan_from(state, &[keys::JOURNAL], &keys::journal(Position { term: 0, index: extent.first }), each)
+    scan_from(state, &[keys::JOURNAL], &keys::journal(Position { term: 0, index: extent.first }), visit)
 }
 
-/// That an opt-out stands. Its details were read before it was taken, so nothing is lost by the default.
-pub fn suppressed(registry: RegistryId, suppression: &Suppression, rules: Rules) -> Event {
+/// The audit event for a new opt-out. Its details were already validated, so the fallback to the default loses nothing.
+pub fn suppressed_event(registry: RegistryId, suppression: &Suppression, rules: ApplyRules) -> JournalEvent {
     let Suppression { scope, origin, added_ms, requested_ms, expires_ms, .. } = suppression.clone();
-    let said = said(suppression).unwrap_or_default();
+    let details = suppression_details(suppression).unwrap_or_default();
     let custom =
-        ["seller", "telemarketer", "goods"].map(|name| (name, said.metadata.get(name).map_or("", String::as_str)));
-    let missing = missing(rules, [("consumer_name", said.consumer_name.as_str())].into_iter().chain(custom));
-    Event::Suppressed { registry, scope, origin, added_ms, requested_ms, expires_ms, added_by: said.added_by, missing }
+        ["seller", "telemarketer", "goods"].map(|name| (name, details.metadata.get(name).map_or("", String::as_str)));
+    let missing = missing_fields(rules, [("consumer_name", details.consumer_name.as_str())].into_iter().chain(custom));
+    JournalEvent::Suppressed {
+        registry,
+        scope,
+        origin,
+        added_ms,
+        requested_ms,
+        expires_ms,
+        added_by: details.added_by,
+        missing,
+    }
 }
 
-/// The same for an exemption.
-pub fn granted(exemption: &Exemption, rules: Rules) -> Event {
-    let said = said_of_exemption(exemption).unwrap_or_default();
+/// The audit event for a new exemption.
+pub fn granted_event(exemption: &Exemption, rules: ApplyRules) -> JournalEvent {
+    let details = exemption_details(exemption).unwrap_or_default();
     let required = [
-        ("consumer_name", said.consumer_name.as_str()),
-        ("purpose", &said.purpose),
-        ("consent_request", &said.consent_request),
-        ("proof", &said.proof),
+        ("consumer_name", details.consumer_name.as_str()),
+        ("purpose", &details.purpose),
+        ("consent_request", &details.consent_request),
+        ("proof", &details.proof),
     ];
-    let count = if exemption.ground == Ground::Consent { required.len() } else { 2 };
-    Event::Granted {
+    let count = if exemption.basis == Basis::Consent { required.len() } else { 2 };
+    JournalEvent::Granted {
         exemption: Exemption { id: RequestId(0), details: exemption.brand_details(), ..*exemption },
-        missing: missing(rules, required.into_iter().take(count)),
-        granted_by: said.granted_by,
-        proof_sha256: said.proof_sha256,
+        missing: missing_fields(rules, required.into_iter().take(count)),
+        granted_by: details.granted_by,
+        proof_sha256: details.proof_sha256,
     }
 }
 
-/// The names of the empty fields. Replicas must store the same, so another list of fields needs new rules.
-fn missing<'a>(rules: Rules, fields: impl Iterator<Item = (&'a str, &'a str)>) -> Option<Vec<String>> {
-    (rules >= Rules::Level5).then(|| fields.filter(|(_, text)| text.is_empty()).map(|(name, _)| name.into()).collect())
+/// The names of the empty fields. All replicas must store the same result, so changing the list of fields needs a new
+/// `ApplyRules` variant.
+fn missing_fields<'a>(rules: ApplyRules, fields: impl Iterator<Item = (&'a str, &'a str)>) -> Option<Vec<String>> {
+    (rules >= ApplyRules::Level5)
+        .then(|| fields.filter(|(_, text)| text.is_empty()).map(|(name, _)| name.into()).collect())
 }
 
-// === impl Notes ===
+// === impl AuditBuffer ===
 
-impl Notes {
-    /// Nothing is changed yet.
-    pub fn new(by: Actor) -> Notes {
-        Notes { by, changes: Vec::new() }
+impl AuditBuffer {
+    /// Starts an empty list of the changes made by `actor`.
+    pub fn new(actor: Actor) -> AuditBuffer {
+        AuditBuffer { actor, changes: Vec::new() }
     }
 
-    /// Notes what becomes of an entry.
-    pub fn add(&mut self, tenant: TenantId, number: PhoneNumber, id: Option<RequestId>, event: Event) {
+    /// Records an event for an entry.
+    pub fn add(&mut self, tenant: TenantId, number: PhoneNumber, id: Option<RequestId>, event: JournalEvent) {
         match self.changes.last_mut() {
             Some(last) if last.tenant == tenant && last.event == event => last.entries.push((number, id)),
-            _ => self.changes.push(Changes { tenant, event, entries: vec![(number, id)] }),
+            _ => self.changes.push(EventGroup { tenant, event, entries: vec![(number, id)] }),
         }
     }
 
-    /// Writes them together with what they are about.
+    /// Appends the records in the same transaction as the changes that they describe.
     pub fn write(self, tx: &mut Transition<'_>) -> Result<(), ShardError> {
         if self.changes.is_empty() {
             return Ok(());
         }
-        append(tx, &JournalEntry::Changes { by: self.by, changes: self.changes })
+        append(tx, &JournalEntry::Changes { by: self.actor, changes: self.changes })
     }
 }

@@ -1,99 +1,99 @@
-//! How large what a command brings may be. Looked at while a command is applied, alike on every
-//! replica: a record that the store would not take stops all replicas for good, so it is refused
-//! before it gets there. Pure.
+//! Size limits for the content of commands, checked identically on every replica when a command is applied. A record
+//! that is too large for the store would stop all replicas permanently, so it is rejected first. No I/O.
 
 use std::collections::BTreeMap;
 
-use dnc_core::command::ShardRefusal;
+use dnc_core::command::ShardRejection;
 use dnc_core::counts::Counts;
 use dnc_core::exemption::Exemption;
-use dnc_core::suppression::{MAX_DETAILS, MAX_TEXT, Removal, Scope, Suppression};
+use dnc_core::suppression::{MAX_DETAILS_BYTES, MAX_TEXT_BYTES, Removal, Scope, Suppression};
 use dnc_proto::internal::{ExemptionDetails, SuppressionDetails};
 use prost::Message;
 
-/// Most suppressions of one tenant for one number in one registry, and most exemptions of one tenant for one number.
-pub const MAX_ENTRIES: usize = 64;
+/// Maximum suppressions per tenant, number and registry, and maximum exemptions per tenant and number.
+pub const MAX_TENANT_ENTRIES: usize = 64;
 
-/// Most suppressions and exemptions that stand for one number, of all tenants together: what a check reads and sends for it.
-pub const MAX_STANDING: usize = 4_096;
+/// Maximum active suppressions and exemptions per number across all tenants. Bounds the data that a check reads and
+/// sends for one number.
+pub const MAX_ENTRIES_PER_NUMBER: usize = 4_096;
 
-/// Most versions that one is made from, and most that a prune keeps.
+/// Maximum length of a version's ancestry, and of the list of versions that pruning keeps.
 pub const MAX_VERSIONS: usize = 10_000;
 
-/// Most words under which one day's counters count, and the longest of them, bytes.
-const MAX_WORDS: usize = 256;
-const MAX_WORD: usize = 64;
+/// Maximum number of labels in each map of a day's counters.
+const MAX_LABELS: usize = 256;
+const MAX_LABEL_BYTES: usize = 64;
 
-/// More than this was never counted in one go; and a day that has more than this takes no more.
-const MAX_COUNT: u64 = 1 << 40;
+/// No real increment is larger than this. A day with a counter above `MAX_SUM` accepts no more increments.
+const MAX_INCREMENT: u64 = 1 << 40;
 const MAX_SUM: u64 = 1 << 62;
 
-/// Whether a suppression fits, and says what indexes need.
-pub fn suppression(suppression: &Suppression) -> Result<(), ShardRefusal> {
+/// Checks that a suppression is within the size limits and that its details, which indexes need, can be decoded.
+pub fn check_suppression(suppression: &Suppression) -> Result<(), ShardRejection> {
     let scope = match &suppression.scope {
         Scope::Tenant => "",
         Scope::Brand(name) | Scope::Campaign(name) => name,
     };
-    texts(&[scope])?;
-    details::<SuppressionDetails>(&suppression.details)
+    check_texts(&[scope])?;
+    check_details::<SuppressionDetails>(&suppression.details)
 }
 
-/// Whether an exemption fits.
-pub fn exemption(exemption: &Exemption) -> Result<(), ShardRefusal> {
-    details::<ExemptionDetails>(&exemption.details)
+/// Checks that an exemption's details are within the size limit and can be decoded.
+pub fn check_exemption(exemption: &Exemption) -> Result<(), ShardRejection> {
+    check_details::<ExemptionDetails>(&exemption.details)
 }
 
-/// What each text may have, routers say: here it counts that a record fits and can be read.
-fn details<M: Message + Default>(bytes: &[u8]) -> Result<(), ShardRefusal> {
-    if bytes.len() > MAX_DETAILS {
-        return Err(ShardRefusal::TooLarge);
+/// Checks only the total size and the encoding. Routers validate the individual fields.
+fn check_details<M: Message + Default>(bytes: &[u8]) -> Result<(), ShardRejection> {
+    if bytes.len() > MAX_DETAILS_BYTES {
+        return Err(ShardRejection::TooLarge);
     }
-    M::decode(bytes).map(drop).map_err(|_| ShardRefusal::BadDetails)
+    M::decode(bytes).map(drop).map_err(|_| ShardRejection::BadDetails)
 }
 
-/// Whether the words about a removal fit.
-pub fn removal(removal: &Removal) -> Result<(), ShardRefusal> {
+/// Checks the length of a removal's text fields.
+pub fn check_removal(removal: &Removal) -> Result<(), ShardRejection> {
     let Removal { request: _, reason, removed_by, removed_ms: _ } = removal;
-    texts(&[reason, removed_by])
+    check_texts(&[reason, removed_by])
 }
 
-/// Whether counters can be added to those of a day: neither too many words nor an overflow.
-pub fn counts(of_day: &Counts, more: &Counts) -> Result<(), ShardRefusal> {
-    let fits = words_fit(of_day, more)
-        && numbers(more).all(|count| count <= MAX_COUNT)
-        && numbers(of_day).all(|sum| sum <= MAX_SUM);
-    if fits { Ok(()) } else { Err(ShardRefusal::TooLarge) }
+/// Checks that adding `increments` to a day's `totals` neither overflows nor creates too many labels.
+pub fn check_increments(totals: &Counts, increments: &Counts) -> Result<(), ShardRejection> {
+    let fits = labels_fit(totals, increments)
+        && counter_values(increments).all(|count| count <= MAX_INCREMENT)
+        && counter_values(totals).all(|sum| sum <= MAX_SUM);
+    if fits { Ok(()) } else { Err(ShardRejection::TooLarge) }
 }
 
-/// Whether the counters of a whole day are such as come of additions.
-pub fn day(counts: &Counts) -> Result<(), ShardRefusal> {
-    let fits = words_fit(&Counts::default(), counts) && numbers(counts).all(|sum| sum <= MAX_SUM + MAX_COUNT);
-    if fits { Ok(()) } else { Err(ShardRefusal::TooLarge) }
+/// Checks that a day's totals could have resulted from valid increments.
+pub fn check_totals(counts: &Counts) -> Result<(), ShardRejection> {
+    let fits =
+        labels_fit(&Counts::default(), counts) && counter_values(counts).all(|sum| sum <= MAX_SUM + MAX_INCREMENT);
+    if fits { Ok(()) } else { Err(ShardRejection::TooLarge) }
 }
 
-/// Whether a list of versions fits.
-pub fn versions<T>(versions: &[T]) -> Result<(), ShardRefusal> {
-    if versions.len() <= MAX_VERSIONS { Ok(()) } else { Err(ShardRefusal::TooLarge) }
+/// Checks the length of a list of versions.
+pub fn check_versions<T>(versions: &[T]) -> Result<(), ShardRejection> {
+    if versions.len() <= MAX_VERSIONS { Ok(()) } else { Err(ShardRejection::TooLarge) }
 }
 
-fn texts(texts: &[&str]) -> Result<(), ShardRefusal> {
-    if texts.iter().all(|text| text.len() <= MAX_TEXT) { Ok(()) } else { Err(ShardRefusal::TooLarge) }
+fn check_texts(texts: &[&str]) -> Result<(), ShardRejection> {
+    if texts.iter().all(|text| text.len() <= MAX_TEXT_BYTES) { Ok(()) } else { Err(ShardRejection::TooLarge) }
 }
 
-/// Whether the words of counters are few and short, with those of more of them.
-fn words_fit(of_day: &Counts, more: &Counts) -> bool {
-    let fit = |words: &BTreeMap<String, u64>, more: &BTreeMap<String, u64>, most| {
-        let new = more.keys().filter(|word| !words.contains_key(*word)).count();
-        words.len() + new <= most && more.keys().all(|word| word.len() <= MAX_WORD)
+/// Whether the labels stay within the count and length limits after `increments` is added.
+fn labels_fit(totals: &Counts, increments: &Counts) -> bool {
+    let fit = |labels: &BTreeMap<String, u64>, increments: &BTreeMap<String, u64>, limit| {
+        let new = increments.keys().filter(|label| !labels.contains_key(*label)).count();
+        labels.len() + new <= limit && increments.keys().all(|label| label.len() <= MAX_LABEL_BYTES)
     };
-    fit(&of_day.unknown, &more.unknown, MAX_WORDS)
-        && fit(&of_day.reasons, &more.reasons, MAX_WORDS)
-        && fit(&of_day.gate, &more.gate, MAX_WORDS + dnc_core::catalog::MAX_REGISTRIES)
-        && fit(&of_day.hours, &more.hours, dnc_core::counts::HourlyCounter::MAX_KEYS)
+    fit(&totals.unknown, &increments.unknown, MAX_LABELS)
+        && fit(&totals.reasons, &increments.reasons, MAX_LABELS)
+        && fit(&totals.gate, &increments.gate, MAX_LABELS + dnc_core::catalog::MAX_REGISTRIES)
+        && fit(&totals.hours, &increments.hours, dnc_core::counts::HourlyCounter::MAX_KEYS)
 }
 
-/// Every counter.
-fn numbers(counts: &Counts) -> impl Iterator<Item = u64> + '_ {
+fn counter_values(counts: &Counts) -> impl Iterator<Item = u64> + '_ {
     let Counts {
         checks,
         clear,
@@ -109,8 +109,8 @@ fn numbers(counts: &Counts) -> impl Iterator<Item = u64> + '_ {
         gate,
         hours,
     } = counts;
-    let plain = [checks, clear, listed, exempted, errors, micros, requests, suppressions_added, suppressions_removed];
-    plain
+    let scalars = [checks, clear, listed, exempted, errors, micros, requests, suppressions_added, suppressions_removed];
+    scalars
         .into_iter()
         .chain(unknown.values())
         .chain(reasons.values())
@@ -123,95 +123,109 @@ fn numbers(counts: &Counts) -> impl Iterator<Item = u64> + '_ {
 mod tests {
     use dnc_consensus::PAIR_BYTES_MAX;
     use dnc_core::codec;
-    use dnc_core::command::Seal;
-    use dnc_core::exemption::Ground;
+    use dnc_core::command::SealSummary;
+    use dnc_core::exemption::Basis;
     use dnc_core::ids::{RequestId, TenantId, VersionId};
     use dnc_core::suppression::Origin;
 
-    use super::super::versions::{Mark, MarkState};
+    use super::super::versions::{VersionMeta, VersionPhase};
     use super::*;
 
-    fn text() -> String {
-        "x".repeat(MAX_TEXT)
+    fn longest_text() -> String {
+        "x".repeat(MAX_TEXT_BYTES)
     }
 
-    /// Details of so many bytes.
+    /// Returns encoded details that are exactly `bytes` long.
     fn details(bytes: usize) -> Vec<u8> {
-        let of =
+        let encode =
             |length| SuppressionDetails { notes: "x".repeat(length), ..SuppressionDetails::default() }.encode_to_vec();
-        let details = of(bytes - (of(bytes).len() - bytes));
+        let details = encode(bytes - (encode(bytes).len() - bytes));
         assert_eq!(details.len(), bytes);
         details
     }
 
-    /// The largest that fits.
+    /// The largest valid suppression.
     fn largest() -> Suppression {
         Suppression {
-            scope: Scope::Brand(text()),
+            scope: Scope::Brand(longest_text()),
             expires_ms: Some(u64::MAX),
-            details: details(MAX_DETAILS),
+            details: details(MAX_DETAILS_BYTES),
             ..Suppression::new(RequestId(u128::MAX), TenantId(u32::MAX), Origin::Company, u64::MAX)
         }
     }
 
-    fn gone() -> Removal {
-        Removal { request: Some(RequestId(u128::MAX)), reason: text(), removed_by: text(), removed_ms: u64::MAX }
+    fn largest_removal() -> Removal {
+        Removal {
+            request: Some(RequestId(u128::MAX)),
+            reason: longest_text(),
+            removed_by: longest_text(),
+            removed_ms: u64::MAX,
+        }
     }
 
     #[test]
-    fn nothing_that_is_let_in_is_more_than_the_store_takes() {
-        let (largest, gone) = (largest(), gone());
-        assert_eq!((suppression(&largest), removal(&gone)), (Ok(()), Ok(())));
-        assert!(codec::encode(&(&largest, &gone)).len() < PAIR_BYTES_MAX / 64);
+    fn largest_valid_records_fit_in_store() {
+        let (largest, removal) = (largest(), largest_removal());
+        assert_eq!((check_suppression(&largest), check_removal(&removal)), (Ok(()), Ok(())));
+        assert!(codec::encode(&(&largest, &removal)).len() < PAIR_BYTES_MAX / 64);
 
         let exempt = Exemption {
             id: RequestId(u128::MAX),
             tenant: TenantId(u32::MAX),
-            ground: Ground::Consent,
+            basis: Basis::Consent,
             since: jiff::civil::date(9_999, 12, 31),
             expires_ms: Some(u64::MAX),
             granted_ms: u64::MAX,
-            details: details(MAX_DETAILS),
+            details: details(MAX_DETAILS_BYTES),
         };
-        assert_eq!(exemption(&exempt), Ok(()));
-        assert!(codec::encode(&(&exempt, Some(&gone))).len() < PAIR_BYTES_MAX / 64);
+        assert_eq!(check_exemption(&exempt), Ok(()));
+        assert!(codec::encode(&(&exempt, Some(&removal))).len() < PAIR_BYTES_MAX / 64);
 
-        let line = vec![VersionId(u64::MAX); MAX_VERSIONS];
-        assert_eq!(versions(&line), Ok(()));
-        let seal = Seal { checksum: u64::MAX, numbers: u64::MAX };
-        let mark = Mark { ancestry: line, state: MarkState::Sealed(seal) };
-        assert!(codec::encode(&mark).len() < PAIR_BYTES_MAX / 4);
+        let ancestry = vec![VersionId(u64::MAX); MAX_VERSIONS];
+        assert_eq!(check_versions(&ancestry), Ok(()));
+        let seal = SealSummary { checksum: u64::MAX, numbers: u64::MAX };
+        let meta = VersionMeta { ancestry, state: VersionPhase::Sealed(seal) };
+        assert!(codec::encode(&meta).len() < PAIR_BYTES_MAX / 4);
 
-        let words = (0..MAX_WORDS).map(|at| (format!("{at:0>MAX_WORD$}"), MAX_SUM)).collect::<BTreeMap<_, _>>();
-        let full = Counts { unknown: words.clone(), reasons: words, checks: MAX_SUM, ..Counts::default() };
-        assert_eq!(counts(&full, &Counts::default()), Ok(()));
+        let labels = (0..MAX_LABELS).map(|i| (format!("{i:0>MAX_LABEL_BYTES$}"), MAX_SUM)).collect::<BTreeMap<_, _>>();
+        let full = Counts { unknown: labels.clone(), reasons: labels, checks: MAX_SUM, ..Counts::default() };
+        assert_eq!(check_increments(&full, &Counts::default()), Ok(()));
         assert!(codec::encode(&full).len() < PAIR_BYTES_MAX / 64);
     }
 
     #[test]
-    fn what_is_too_long_is_refused() {
-        let long = Suppression { details: details(MAX_DETAILS + 1), ..largest() };
-        assert_eq!(suppression(&long), Err(ShardRefusal::TooLarge));
-        let other = Suppression { details: vec![255], ..largest() };
-        assert_eq!(suppression(&other), Err(ShardRefusal::BadDetails));
-        let scope = Suppression { scope: Scope::Campaign("x".repeat(MAX_TEXT + 1)), ..largest() };
-        assert_eq!(suppression(&scope), Err(ShardRefusal::TooLarge));
-        assert_eq!(removal(&Removal { reason: "x".repeat(MAX_TEXT + 1), ..gone() }), Err(ShardRefusal::TooLarge));
-        assert_eq!(versions(&[(); MAX_VERSIONS + 1]), Err(ShardRefusal::TooLarge));
+    fn oversized_input_is_rejected() {
+        let long = Suppression { details: details(MAX_DETAILS_BYTES + 1), ..largest() };
+        assert_eq!(check_suppression(&long), Err(ShardRejection::TooLarge));
+        let malformed = Suppression { details: vec![255], ..largest() };
+        assert_eq!(check_suppression(&malformed), Err(ShardRejection::BadDetails));
+        let scope = Suppression { scope: Scope::Campaign("x".repeat(MAX_TEXT_BYTES + 1)), ..largest() };
+        assert_eq!(check_suppression(&scope), Err(ShardRejection::TooLarge));
+        assert_eq!(
+            check_removal(&Removal { reason: "x".repeat(MAX_TEXT_BYTES + 1), ..largest_removal() }),
+            Err(ShardRejection::TooLarge)
+        );
+        assert_eq!(check_versions(&[(); MAX_VERSIONS + 1]), Err(ShardRejection::TooLarge));
     }
 
     #[test]
-    fn counters_that_would_overflow_or_count_under_too_many_words_are_refused() {
+    fn counter_overflow_and_excess_labels_are_rejected() {
         let day = Counts { checks: MAX_SUM, ..Counts::default() };
-        let mut most = Counts { checks: MAX_COUNT, ..Counts::default() };
-        assert_eq!(counts(&day, &most), Ok(()));
-        most.micros = MAX_COUNT + 1;
-        assert_eq!(counts(&day, &most), Err(ShardRefusal::TooLarge));
+        let mut increments = Counts { checks: MAX_INCREMENT, ..Counts::default() };
+        assert_eq!(check_increments(&day, &increments), Ok(()));
+        increments.micros = MAX_INCREMENT + 1;
+        assert_eq!(check_increments(&day, &increments), Err(ShardRejection::TooLarge));
         let over = Counts { listed: MAX_SUM + 1, ..Counts::default() };
-        assert_eq!(counts(&over, &Counts::default()), Err(ShardRefusal::TooLarge));
-        let words = (0..=MAX_WORDS).map(|at| (at.to_string(), 1)).collect();
-        assert_eq!(counts(&day, &Counts { reasons: words, ..Counts::default() }), Err(ShardRefusal::TooLarge));
-        let word = BTreeMap::from([("x".repeat(MAX_WORD + 1), 1)]);
-        assert_eq!(counts(&day, &Counts { unknown: word, ..Counts::default() }), Err(ShardRefusal::TooLarge));
+        assert_eq!(check_increments(&over, &Counts::default()), Err(ShardRejection::TooLarge));
+        let labels = (0..=MAX_LABELS).map(|i| (i.to_string(), 1)).collect();
+        assert_eq!(
+            check_increments(&day, &Counts { reasons: labels, ..Counts::default() }),
+            Err(ShardRejection::TooLarge)
+        );
+        let label = BTreeMap::from([("x".repeat(MAX_LABEL_BYTES + 1), 1)]);
+        assert_eq!(
+            check_increments(&day, &Counts { unknown: label, ..Counts::default() }),
+            Err(ShardRejection::TooLarge)
+        );
     }
 }

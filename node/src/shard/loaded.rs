@@ -1,5 +1,5 @@
-//! The state of a replica and what is made from it in memory. They are published together, so that a
-//! reader never asks the filters of one state for the records of another.
+//! A replica's stored state, with the in-memory index and Bloom filters derived from it. They are published together,
+//! so a reader never combines the filters of one state with the records of another.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -11,85 +11,93 @@ use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::Suppression;
 use parking_lot::RwLock;
 
-use super::bloom::{Bloom, Growth};
-use super::keys::{self, BundleId, EntryName, ExemptionName, LiveKey};
-use super::live_index::{Builder, Effect, LiveIndex};
-use super::records::{EntryValue, Kept};
+use super::bloom::{Bloom, GrowingFilter};
+use super::keys::{self, BundleId, EntryKey, ExemptionKey, SuppressionKey};
+use super::live_index::{Effect, IndexBuilder, LiveIndex};
+use super::records::{EntryValue, StoredExemption};
 use super::{ShardError, scan_uncached};
 
-/// Entries of the index that a growing filter takes at a time: a write waits for them, and checks wait behind it.
-const GROWTH_STEP: usize = 1_024;
+/// Index entries that a growing filter reads per lock acquisition. A write waits for that lock, and checks queue behind
+/// the write.
+const GROWTH_BATCH: usize = 1_024;
 
-/// A state, its index and its filters.
-pub struct Loaded {
-    /// The replicated state. It stays readable while it is held, whatever is loaded later.
+/// A replica's state with its index and filters.
+pub struct LoadedState {
+    /// The replicated state. It stays readable while it is held, even if another state is loaded.
     pub state: Keyspace,
-    /// What stands in it. A command changes it in one step, right after the state.
+    /// The active suppressions and exemptions. A command updates this atomically, right after the state.
     pub index: RwLock<LiveIndex>,
-    /// Says of nearly every number for which nothing stands that nothing does. Checks ask it.
-    pub standing: Bloom,
-    /// Says of nearly every number for which nothing was ever removed or ended that nothing was. Additions ask it.
-    pub past: Bloom,
+    /// The numbers that may have an active entry. Used by checks.
+    pub active_filter: Bloom,
+    /// The numbers that may have a removed or ended entry. Used when entries are added.
+    pub ended_filter: Bloom,
 }
 
-/// One of the filters.
 #[derive(Clone, Copy, Debug)]
-enum Filter {
-    Standing,
-    Past,
+enum FilterKind {
+    Active,
+    Ended,
 }
 
-// === impl Loaded ===
+// === impl LoadedState ===
 
-impl Loaded {
-    /// Reads a state.
-    pub fn read(state: &Keyspace) -> Result<Loaded, ShardError> {
-        let (mut index, mut past) = (Builder::default(), Vec::new());
-        suppressions(state, &mut index)?;
-        removed(state, |number| past.push(number))?;
-        exemptions(state, |number, (exemption, removal)| match removal {
-            None => index.push(number, exemption.id, Effect::of_exemption(&exemption)),
-            Some(_) => past.push(number),
+impl LoadedState {
+    /// Builds the index and filters by scanning `state`.
+    pub fn read(state: &Keyspace) -> Result<LoadedState, ShardError> {
+        let (mut index, mut ended) = (IndexBuilder::default(), Vec::new());
+        load_suppressions(state, &mut index)?;
+        scan_removed(state, |number| ended.push(number))?;
+        scan_exemptions(state, |number, (exemption, removal)| match removal {
+            None => index.push(number, exemption.id, Effect::from_exemption(&exemption)),
+            Some(_) => ended.push(number),
         })?;
         let index = index.build();
         let mut numbers: Vec<_> = index.numbers(None).collect();
         numbers.dedup();
-        let (standing, past) = (Bloom::new(&numbers), Bloom::new(&past));
-        Ok(Loaded { state: state.clone(), index: RwLock::new(index), standing, past })
+        let (active_filter, ended) = (Bloom::new(&numbers), Bloom::new(&ended));
+        Ok(LoadedState { state: state.clone(), index: RwLock::new(index), active_filter, ended_filter: ended })
     }
 
-    /// Whether this stands.
-    pub fn stands(&self, name: LiveKey) -> bool {
-        self.standing.current().may_contain(name.number()) && self.index.read().contains(name)
+    /// Whether the entry exists and is active.
+    pub fn is_active(&self, entry_key: EntryKey) -> bool {
+        self.active_filter.current().may_contain(entry_key.number()) && self.index.read().contains(entry_key)
     }
 
-    /// Whether anything may have been removed or ended for a number; if not, nothing was.
-    pub fn may_have_past(&self, number: PhoneNumber) -> bool {
-        self.past.current().may_contain(number)
+    /// Returns false only if the number definitely has no removed or ended entries.
+    pub fn may_have_ended_entries(&self, number: PhoneNumber) -> bool {
+        self.ended_filter.current().may_contain(number)
     }
 
-    /// The names of all that stands for a number, in their order.
-    pub fn names(&self, number: PhoneNumber) -> Vec<LiveKey> {
-        if !self.standing.current().may_contain(number) {
+    /// The sorted keys of a number's active entries.
+    pub fn active_keys(&self, number: PhoneNumber) -> Vec<EntryKey> {
+        if !self.active_filter.current().may_contain(number) {
             return Vec::new();
         }
-        self.index.read().of(number).into_iter().map(|(name, _)| name).collect()
+        self.index.read().get(number).into_iter().map(|(entry_key, _)| entry_key).collect()
     }
 
-    /// Those of a tenant's suppressions, in one registry or in all.
-    pub fn suppressions(&self, number: PhoneNumber, tenant: TenantId, registry: Option<RegistryId>) -> Vec<EntryName> {
-        let is_meant = |name: &EntryName| name.tenant == tenant && registry.is_none_or(|only| only == name.registry);
-        let meant = |name| match name {
-            LiveKey::Suppression(name) if is_meant(&name) => Some(name),
+    /// The keys of a tenant's active suppressions for a number, in one registry or in all.
+    pub fn suppressions(
+        &self,
+        number: PhoneNumber,
+        tenant: TenantId,
+        registry: Option<RegistryId>,
+    ) -> Vec<SuppressionKey> {
+        let is_match = |entry_key: &SuppressionKey| {
+            entry_key.tenant == tenant && registry.is_none_or(|wanted| wanted == entry_key.registry)
+        };
+        let select = |entry_key| match entry_key {
+            EntryKey::Suppression(entry_key) if is_match(&entry_key) => Some(entry_key),
             _ => None,
         };
-        self.names(number).into_iter().filter_map(meant).collect()
+        self.active_keys(number).into_iter().filter_map(select).collect()
     }
 
     /// The tenants that have an exemption for a number, in ascending order.
     pub fn exempt_tenants(&self, number: PhoneNumber) -> Vec<TenantId> {
-        let tenant = |name| if let LiveKey::Exemption(name) = name { Some(name.tenant) } else { None };
-        self.names(number)
+        let tenant =
+            |entry_key| if let EntryKey::Exemption(entry_key) = entry_key { Some(entry_key.tenant) } else { None };
+        self.active_keys(number)
             .into_iter()
             .filter_map(tenant)
             .collect::<std::collections::BTreeSet<_>>()
@@ -97,61 +105,62 @@ impl Loaded {
             .collect()
     }
 
-    /// Those of a tenant's exemptions.
-    pub fn exemptions(&self, number: PhoneNumber, tenant: TenantId) -> Vec<ExemptionName> {
-        let meant = |name| match name {
-            LiveKey::Exemption(name) if name.tenant == tenant => Some(name),
+    /// The keys of a tenant's active exemptions for a number.
+    pub fn exemptions(&self, number: PhoneNumber, tenant: TenantId) -> Vec<ExemptionKey> {
+        let select = |entry_key| match entry_key {
+            EntryKey::Exemption(entry_key) if entry_key.tenant == tenant => Some(entry_key),
             _ => None,
         };
-        self.names(number).into_iter().filter_map(meant).collect()
+        self.active_keys(number).into_iter().filter_map(select).collect()
     }
 
-    /// Grows the filters that are nearly full, in the background, by reading what is written. What is being written
-    /// meanwhile, [`Bloom::around`] puts in.
-    pub fn grow(self: &Arc<Self>, shard: u32) {
-        for filter in [Filter::Standing, Filter::Past] {
-            self.grow_one(filter, shard);
+    /// Grows any nearly full filter in the background, by rereading the committed entries. [`Bloom::insert_around`]
+    /// covers concurrent writes.
+    pub fn grow_filters(self: &Arc<Self>, shard: u32) {
+        for kind in [FilterKind::Active, FilterKind::Ended] {
+            self.grow_filter(kind, shard);
         }
     }
 
-    fn grow_one(self: &Arc<Self>, filter: Filter, shard: u32) {
-        let Some(growth) = self.filter(filter).grow() else {
+    fn grow_filter(self: &Arc<Self>, kind: FilterKind, shard: u32) {
+        let Some(growth) = self.filter(kind).start_growth() else {
             return;
         };
         let loaded = Arc::clone(self);
         let spawned = std::thread::Builder::new().name(format!("bloom-{shard}")).spawn(move || {
-            match loaded.fill(filter, &growth) {
+            match loaded.fill(kind, &growth) {
                 Ok(()) => {
-                    loaded.filter(filter).grown(growth);
-                    // More may have come meanwhile than fits, and nobody else looks until the next write.
-                    loaded.grow_one(filter, shard);
+                    loaded.filter(kind).finish_growth(growth);
+                    // Concurrent writes may already have filled the new filter, and nothing else checks until the next
+                    // write.
+                    loaded.grow_filter(kind, shard);
                 }
                 Err(error) => {
                     tracing::error!(shard, %error, "failed to grow a Bloom filter");
-                    loaded.filter(filter).give_up();
+                    loaded.filter(kind).abort_growth();
                 }
             }
         });
         if let Err(error) = spawned {
             tracing::error!(shard, %error, "failed to start growing a Bloom filter");
-            self.filter(filter).give_up();
+            self.filter(kind).abort_growth();
         }
     }
 
-    fn fill(&self, filter: Filter, growth: &Growth) -> Result<(), ShardError> {
-        match filter {
-            Filter::Standing => {
+    fn fill(&self, kind: FilterKind, growth: &GrowingFilter) -> Result<(), ShardError> {
+        match kind {
+            FilterKind::Active => {
                 let mut above = None;
                 loop {
-                    let some: Vec<_> = self.index.read().numbers(above).take(GROWTH_STEP).collect();
-                    let Some(last) = some.last() else { return Ok(()) };
+                    let batch: Vec<_> = self.index.read().numbers(above).take(GROWTH_BATCH).collect();
+                    let Some(last) = batch.last() else { return Ok(()) };
                     above = Some(*last);
-                    some.into_iter().for_each(|number| growth.insert(number));
+                    batch.into_iter().for_each(|number| growth.insert(number));
                 }
             }
-            Filter::Past => {
-                removed(&self.state, |number| growth.insert(number))?;
-                exemptions(&self.state, |number, (_, removal)| {
+            FilterKind::Ended => {
+                scan_removed(&self.state, |number| growth.insert(number))?;
+                scan_exemptions(&self.state, |number, (_, removal)| {
                     if removal.is_some() {
                         growth.insert(number);
                     }
@@ -160,44 +169,47 @@ impl Loaded {
         }
     }
 
-    fn filter(&self, filter: Filter) -> &Bloom {
-        match filter {
-            Filter::Standing => &self.standing,
-            Filter::Past => &self.past,
+    fn filter(&self, kind: FilterKind) -> &Bloom {
+        match kind {
+            FilterKind::Active => &self.active_filter,
+            FilterKind::Ended => &self.ended_filter,
         }
     }
 }
 
-/// Puts the suppressions that stand into an index.
-fn suppressions(state: &Keyspace, index: &mut Builder) -> Result<(), ShardError> {
+/// Adds the active suppressions to `index`.
+fn load_suppressions(state: &Keyspace, index: &mut IndexBuilder) -> Result<(), ShardError> {
     let mut bundles = HashMap::new();
-    scan_uncached(state, &[keys::COMMON], |key, value| {
-        bundles.insert(BundleId::parse_common(key)?, Suppression { details: Vec::new(), ..codec::open(value)? });
+    scan_uncached(state, &[keys::BUNDLE_SHARED], |key, value| {
+        bundles.insert(
+            BundleId::parse_shared_key(key)?,
+            Suppression { details: Vec::new(), ..codec::decode_stored(value)? },
+        );
         Ok(())
     })?;
-    scan_uncached(state, &[keys::ENTRY], |key, value| {
-        let (name, value) = (EntryName::parse_whole(key)?, codec::open(value)?);
+    scan_uncached(state, &[keys::ACTIVE], |key, value| {
+        let (entry_key, value) = (SuppressionKey::parse_record_key(key)?, codec::decode_stored(value)?);
         let suppression = match &value {
             EntryValue::Own(suppression) | EntryValue::Indexed(_, suppression) => suppression,
-            EntryValue::Bundled(bundle) => bundles.get(bundle).ok_or(ShardError::Index)?,
+            EntryValue::Bundled(bundle) => bundles.get(bundle).ok_or(ShardError::Inconsistent)?,
         };
-        index.push(name.number, name.id, Effect::of_suppression(name.registry, suppression));
+        index.push(entry_key.number, entry_key.id, Effect::from_suppression(entry_key.registry, suppression));
         Ok(())
     })
 }
 
-/// Calls `each` for the number of each suppression that was removed.
-fn removed(state: &Keyspace, mut each: impl FnMut(PhoneNumber)) -> Result<(), ShardError> {
-    scan_uncached(state, &[keys::TRACE], |key, _| {
-        each(EntryName::parse_whole(key)?.number);
+/// Calls `visit` with the number of each removed suppression.
+fn scan_removed(state: &Keyspace, mut visit: impl FnMut(PhoneNumber)) -> Result<(), ShardError> {
+    scan_uncached(state, &[keys::REMOVED], |key, _| {
+        visit(SuppressionKey::parse_record_key(key)?.number);
         Ok(())
     })
 }
 
-/// Calls `each` for all exemptions, ended ones included.
-fn exemptions(state: &Keyspace, mut each: impl FnMut(PhoneNumber, Kept)) -> Result<(), ShardError> {
+/// Calls `visit` for every exemption, including those that have ended.
+fn scan_exemptions(state: &Keyspace, mut visit: impl FnMut(PhoneNumber, StoredExemption)) -> Result<(), ShardError> {
     scan_uncached(state, &[keys::EXEMPTION], |key, value| {
-        each(keys::parse_exemption(key)?, codec::open(value)?);
+        visit(keys::parse_exemption(key)?, codec::decode_stored(value)?);
         Ok(())
     })
 }

@@ -1,49 +1,50 @@
-//! The state machine of a shard: how its log is taken in.
+//! The Raft state machine of a shard.
 //!
-//! Every apply writes its changes together with the applied position and only then shows them in
-//! memory; the overlay lets go of an entry after that. So a reader always finds an addition in one of
-//! the two.
+//! Applying a command writes its changes atomically with the applied position, and only then updates the in-memory
+//! state. After that, the entry leaves the overlay of unapplied entries. So a reader always finds a new opt-out in at
+//! least one of the two.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use dnc_consensus::{Keyspace, LogPosition, Machine, MachineError, Transition};
+use dnc_consensus::{Keyspace, LogPosition, MachineError, StateMachine, Transition};
 use dnc_core::codec;
 use dnc_core::command::{Addition, ShardCommand};
 use dnc_core::number::PhoneNumber;
 use dnc_core::record::Record;
-use dnc_core::verdict::LiveFinding;
+use dnc_core::verdict::OptOutFinding;
 use dnc_planted::Bug;
 
-use super::apply::Rules;
-use super::loaded::Loaded;
-use super::overlay::Pending;
-use super::requests::Requests;
+use super::apply::ApplyRules;
+use super::loaded::LoadedState;
+use super::overlay::PendingEffect;
+use super::requests::RecentRequests;
 use super::{Shard, ShardError, keys, records, scan};
 
-impl Machine for Shard {
+impl StateMachine for Shard {
     fn load(&self, state: &Keyspace) -> Result<(), MachineError> {
-        unless_it_panics(|| Ok(self.load_all(state)?))
+        catch_panic(|| Ok(self.load_all(state)?))
     }
 
     fn apply(&self, command: &[u8], tx: &mut Transition<'_>) -> Result<Vec<u8>, MachineError> {
-        unless_it_panics(|| {
-            // A command that was committed but cannot be read is damage, or of a newer program: going on would make replicas differ.
-            let rules = if codec::is_codec3(command) { Rules::Level0 } else { Rules::Level4 };
-            let command: ShardCommand = codec::open(command).map_err(ShardError::from)?;
+        catch_panic(|| {
+            // An undecodable committed command is corrupt or from a newer release. Continuing would make the replicas
+            // diverge.
+            let rules = if codec::is_codec3(command) { ApplyRules::Level0 } else { ApplyRules::Level4 };
+            let command: ShardCommand = codec::decode_stored(command).map_err(ShardError::from)?;
             Ok(codec::encode(&self.execute(command, rules, tx)?))
         })
     }
 
-    fn appended(&self, at: LogPosition, command: &[u8]) {
-        let pending = match codec::open(command).map(|command: ShardCommand| command.bare().1) {
-            Ok(ShardCommand::Suppress(addition)) => vec![listed(&addition)],
-            Ok(ShardCommand::SuppressMany { additions, .. }) => additions.iter().map(listed).collect(),
-            Ok(ShardCommand::Restore { records }) => records.iter().filter_map(restored).collect(),
-            Ok(ShardCommand::Revoke { number, tenant, .. }) => vec![(number, Pending::Revoked(tenant))],
+    fn appended(&self, position: LogPosition, command: &[u8]) {
+        let pending = match codec::decode_stored(command).map(|command: ShardCommand| command.into_parts().1) {
+            Ok(ShardCommand::Suppress(addition)) => vec![addition_effect(&addition)],
+            Ok(ShardCommand::SuppressMany { additions, .. }) => additions.iter().map(addition_effect).collect(),
+            Ok(ShardCommand::Restore { records }) => records.iter().filter_map(restore_effect).collect(),
+            Ok(ShardCommand::Revoke { number, tenant, .. }) => vec![(number, PendingEffect::Revoked(tenant))],
             Ok(ShardCommand::RevokeMany { tenant, exemptions, .. }) => {
-                exemptions.into_iter().map(|(number, _)| (number, Pending::Revoked(tenant))).collect()
+                exemptions.into_iter().map(|(number, _)| (number, PendingEffect::Revoked(tenant))).collect()
             }
             Ok(ShardCommand::Barrier { revision }) => {
                 self.barrier.fetch_max(revision, Ordering::AcqRel);
@@ -51,27 +52,27 @@ impl Machine for Shard {
             }
             Ok(_) => return,
             Err(error) => {
-                let (shard, index) = (self.id.0, at.index);
+                let (shard, index) = (self.id.0, position.index);
                 tracing::error!(
                     shard,
                     index,
                     %error,
                     "failed to decode a log entry; this replica serves no checks while the entry is in its log"
                 );
-                self.overlay.add_unreadable(at.index);
+                self.overlay.add_unreadable(position.index);
                 return;
             }
         };
-        self.overlay.add(at.index, pending);
+        self.overlay.add(position.index, pending);
     }
 
     fn truncated(&self, after_index: u64) {
-        // A barrier that leaves the log may stay known: it only asks for a catalog that exists.
+        // The revision of a truncated barrier can be kept, because it only requires a catalog that exists.
         self.overlay.truncate(after_index);
     }
 
-    fn applied(&self, at: LogPosition) {
-        self.overlay.drop_applied(at.index);
+    fn applied(&self, position: LogPosition) {
+        self.overlay.drop_applied(position.index);
         if self.feeds_may_grow.swap(false, Ordering::Relaxed) {
             self.feeds_grown.send_replace(());
         }
@@ -82,15 +83,15 @@ impl Machine for Shard {
 
 impl Shard {
     fn load_all(&self, state: &Keyspace) -> Result<(), ShardError> {
-        let loaded = Loaded::read(state)?;
-        let mut requests = Requests::default();
+        let loaded = LoadedState::read(state)?;
+        let mut requests = RecentRequests::default();
         scan(state, &[keys::REQUEST], |key, value| {
-            // What is there is what was remembered, so none is forgotten for it.
-            let _ = requests.remember(keys::parse_request(key)?, codec::open(value)?);
+            // The stored requests are within the cache's capacity, so nothing is evicted.
+            let _ = requests.insert(keys::parse_request(key)?, codec::decode_stored(value)?);
             Ok(())
         })?;
         if dnc_planted::is(Bug::RequestsNotReloaded) {
-            requests = Requests::default();
+            requests = RecentRequests::default();
         }
         if let Some(revision) = records::read(state, &[keys::BARRIER])? {
             self.barrier.fetch_max(revision, Ordering::AcqRel);
@@ -102,27 +103,27 @@ impl Shard {
     }
 }
 
-/// What an addition in the log's tail does to its number.
-fn listed(addition: &Addition) -> (PhoneNumber, Pending) {
-    (addition.number, Pending::Listed(LiveFinding::of(addition.registry, &addition.suppression)))
+/// The overlay effect of an unapplied addition.
+fn addition_effect(addition: &Addition) -> (PhoneNumber, PendingEffect) {
+    (addition.number, PendingEffect::Suppressed(OptOutFinding::new(addition.registry, &addition.suppression)))
 }
 
-/// What an entry of a backup in the log's tail does to its number: one that stands lists it. An exemption that lacks a
-/// removal here is a grant, for which nobody waits.
-fn restored(record: &Record) -> Option<(PhoneNumber, Pending)> {
+/// The overlay effect of an unapplied backup record. An active exemption has none, because a grant need not be visible
+/// before it is applied.
+fn restore_effect(record: &Record) -> Option<(PhoneNumber, PendingEffect)> {
     match record {
         Record::Suppression { number, registry, suppression, removal: None } => {
-            Some((*number, Pending::Listed(LiveFinding::of(*registry, suppression))))
+            Some((*number, PendingEffect::Suppressed(OptOutFinding::new(*registry, suppression))))
         }
         Record::Exemption { number, exemption, removal: Some(_) } => {
-            Some((*number, Pending::Revoked(exemption.tenant)))
+            Some((*number, PendingEffect::Revoked(exemption.tenant)))
         }
         _ => None,
     }
 }
 
-/// A panic stops the replica like an error does: in order, and seen by whoever runs it.
-fn unless_it_panics<T>(work: impl FnOnce() -> Result<T, MachineError>) -> Result<T, MachineError> {
+/// Converts a panic into an error, so that the replica stops cleanly and its supervisor notices.
+fn catch_panic<T>(work: impl FnOnce() -> Result<T, MachineError>) -> Result<T, MachineError> {
     catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|_| Err(MachineError::new("the state machine panicked")))
 }
 

@@ -1,28 +1,26 @@
-//! One shard's replica: what its log decides, kept in RocksDB and in memory, and the answers that
-//! checks get from it.
+//! A replica of one shard: its replicated state in RocksDB and in memory, and the lookups that it serves.
 //!
-//! [`machine`] takes the log in, and [`apply`] does what its commands say. [`answer`] is the hot
-//! path: it reads the overlay of what is in the log but not applied, the live index behind its bloom
-//! filter, and the resident blocks. The order of these reads is what the read rule rests on; do not
-//! change it without reading docs/adr/0002. [`query`] answers everything else. [`keys`] says how
-//! it all is stored. Nothing here sends anything, reads a clock (but to bound its own work) or knows
-//! other replicas.
+//! [`machine`] consumes the Raft log, and [`apply`] executes its commands. [`lookup`] is the hot path. It reads the
+//! overlay (log entries that are not applied yet), the live index (active opt-outs and exemptions) behind its Bloom
+//! filter, and the in-memory lists. The read rule depends on the order of these reads; do not change it without reading
+//! docs/adr/0002. [`query`] serves all other reads, and [`keys`] defines the storage layout. Nothing in this module
+//! sends messages, knows about other replicas, or reads a clock except to enforce deadlines.
 
-mod answer;
 mod apply;
 mod bloom;
 mod bundles;
 mod changes;
-mod draft;
+mod entry_writer;
 mod feed;
+mod history;
 mod journal;
 mod keys;
 mod limits;
 mod live_index;
 mod loaded;
+mod lookup;
 mod machine;
 mod overlay;
-mod past;
 mod prefetch;
 mod prune;
 mod query;
@@ -49,181 +47,179 @@ use dnc_core::number::PhoneNumber;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-pub use self::answer::{Begun, ExemptHit, Found, Listed, LiveHit};
-pub use self::bloom::Fill;
-pub use self::limits::{MAX_ENTRIES, MAX_STANDING};
-use self::loaded::Loaded;
+pub use self::bloom::FilterStats;
+pub use self::limits::{MAX_ENTRIES_PER_NUMBER, MAX_TENANT_ENTRIES};
+use self::loaded::LoadedState;
+pub use self::lookup::{ExemptHit, ListHits, LiveHit, LookupResult, PendingLookup};
 use self::overlay::Overlay;
-use self::requests::Requests;
-pub use self::resident::Resident;
-pub use self::status::{Size, Warmed};
+use self::requests::RecentRequests;
+pub use self::resident::ResidentVersion;
+pub use self::status::{IndexStats, ReplicaStats};
 use self::versions::Versions;
-pub use self::versions::Wanted;
+pub use self::versions::WantedVersions;
 
-/// Why a replica cannot answer.
+/// An error from reading a replica.
 #[derive(Debug, thiserror::Error)]
 pub enum ShardError {
-    /// It has not loaded its state yet.
+    /// The replica has not loaded its state yet.
     #[error("the replica is starting")]
     Starting,
-    /// A number of another shard was asked for.
+    /// A requested number belongs to another shard.
     #[error("a number belongs to another shard")]
-    Foreign,
-    /// Its log holds an entry, not applied yet, that this program cannot read: it may list a number.
+    WrongShard,
+    /// The unapplied log entry at this index cannot be decoded. It could contain an opt-out.
     #[error("failed to decode log entry {0}")]
     Unreadable(u64),
-    /// Its state could not be read.
+    /// Reading from the store failed.
     #[error("failed to read the replica's state")]
     Store(#[from] dnc_consensus::StoreError),
-    /// Its state is not what this program writes.
+    /// A stored value cannot be decoded.
     #[error("failed to decode the replica's state")]
     Decode(#[from] dnc_core::codec::CodecError),
-    /// What people said of a stored entry is no such message.
+    /// The details of a stored entry are not a valid protobuf message.
     #[error("failed to decode the details of an entry")]
     Details(#[from] prost::DecodeError),
-    /// A stored block is not a block.
+    /// A stored list block is malformed.
     #[error("failed to decode a stored block")]
     Block(#[from] dnc_core::block::BlockError),
-    /// What is stored of a version is not what was sealed.
+    /// A stored list version does not match the checksum that it was sealed with.
     #[error("version {1} of registry {0} does not match its checksum")]
     Checksum(RegistryId, VersionId),
     /// A version that should be complete is not.
     #[error("version {1} of registry {0} is not complete on this replica")]
     NotSealed(RegistryId, VersionId),
-    /// A stored key is not a key.
+    /// A stored key of this length is malformed.
     #[error("stored key of {0} bytes is malformed")]
     Key(usize),
-    /// Records and their counts do not agree.
+    /// Records are inconsistent with their indexes or counts.
     #[error("stored records do not match their indexes")]
-    Index,
-    /// A question names a place that its index does not have.
+    Inconsistent,
+    /// A query's pagination position is not valid for its index.
     #[error("the position is not valid for the requested index")]
-    BadPlace,
-    /// The answer to a question is larger than an answer may be.
+    InvalidPosition,
+    /// The response would exceed the size limit.
     #[error("the response would exceed {0} bytes: request fewer results")]
-    TooMuch(usize),
-    /// Looking took too long.
+    ResponseTooLarge(usize),
+    /// The scan reached its deadline after this many index entries.
     #[error("timed out after scanning {0} index entries")]
-    TooLong(u64),
+    ScanTimeout(u64),
 }
 
 /// A replica of one shard.
 pub struct Shard {
-    /// Which shard.
     id: ShardId,
-    /// How many shards there are: what belongs here depends on it.
-    shards: u32,
-    /// The replicated state and what is held of it in memory, once loaded.
-    loaded: ArcSwapOption<Loaded>,
-    /// What is in the log and not applied yet.
+    /// The cluster's shard count, which determines the numbers that this shard owns.
+    shard_count: u32,
+    /// The replicated state and its in-memory indexes, once loaded.
+    loaded: ArcSwapOption<LoadedState>,
+    /// The effects of log entries that are not applied yet.
     overlay: Overlay,
-    /// Versions of bulk registries: staged and resident.
+    /// Staged and in-memory versions of imported lists.
     versions: Versions,
-    /// Requests applied lately, oldest first.
-    requests: Mutex<Requests>,
-    /// Newest catalog revision that a barrier in the log names, applied or not.
+    /// Recently applied requests, for detecting retries.
+    requests: Mutex<RecentRequests>,
+    /// The highest catalog revision announced by a barrier command in the log, whether applied or not.
     barrier: AtomicU64,
-    /// What the filter was good for.
-    filtered: Filtered,
-    /// Who gives the command that is being applied, if it says so, and its rules. Commands come one at a time.
-    attribution: Mutex<(Option<Attribution>, apply::Rules)>,
-    /// Whether a command is being applied that can add to a feed.
+    filter_counters: FilterCounters,
+    /// The issuer, if known, and the rules of the command being applied. Commands are applied one at a time.
+    attribution: Mutex<(Option<Attribution>, apply::ApplyRules)>,
+    /// Whether the command being applied can append to an event feed.
     feeds_may_grow: AtomicBool,
-    /// Told once such a command is applied.
+    /// Notified after such a command has been applied.
     feeds_grown: watch::Sender<()>,
 }
 
-/// What became of the numbers that checks asked the bloom filter for.
+/// Counts the outcomes of Bloom filter lookups made by checks.
 #[derive(Default)]
-struct Filtered {
-    /// Surely without records.
+struct FilterCounters {
+    /// Numbers that the filter ruled out.
     misses: AtomicU64,
-    /// Let through.
+    /// Numbers that passed the filter.
     hits: AtomicU64,
-    /// Let through, and without records all the same.
+    /// Numbers that passed the filter but had no records (false positives).
     false_hits: AtomicU64,
 }
 
 // === impl Shard ===
 
 impl Shard {
-    /// A replica with nothing loaded; the consensus host loads it before the group starts.
-    pub fn new(id: ShardId, shards: u32) -> Arc<Shard> {
+    /// Creates an unloaded replica. The consensus host loads it before the group starts.
+    pub fn new(id: ShardId, shard_count: u32) -> Arc<Shard> {
         Arc::new(Shard {
             id,
-            shards,
+            shard_count,
             loaded: ArcSwapOption::empty(),
             overlay: Overlay::default(),
             versions: Versions::default(),
-            requests: Mutex::new(Requests::default()),
+            requests: Mutex::new(RecentRequests::default()),
             barrier: AtomicU64::new(0),
-            filtered: Filtered::default(),
-            attribution: Mutex::new((None, apply::Rules::Level0)),
+            filter_counters: FilterCounters::default(),
+            attribution: Mutex::new((None, apply::ApplyRules::Level0)),
             feeds_may_grow: AtomicBool::new(false),
             feeds_grown: watch::Sender::new(()),
         })
     }
 
-    /// Which shard this is a replica of.
+    /// The shard's ID.
     pub fn id(&self) -> ShardId {
         self.id
     }
 
-    /// Wakes when a feed may have grown.
+    /// Returns a receiver that is notified when an event feed may have grown.
     pub fn watch_feeds(&self) -> watch::Receiver<()> {
         self.feeds_grown.subscribe()
     }
 
     /// Whether a number belongs to this shard.
     pub fn owns(&self, number: PhoneNumber) -> bool {
-        number.block().shard(self.shards) == self.id.0
+        number.block().shard(self.shard_count) == self.id.0
     }
 
-    /// What was loaded last: it stays readable for as long as it is held.
-    fn loaded(&self) -> Result<Arc<Loaded>, ShardError> {
+    /// The most recently loaded state, which stays readable while the `Arc` is held.
+    fn loaded(&self) -> Result<Arc<LoadedState>, ShardError> {
         self.loaded.load_full().ok_or(ShardError::Starting)
     }
 }
 
-/// Calls `each` for all keys with a prefix, until the end or the first error.
+/// Calls `visit` for every key with `prefix`, stopping at the first error.
 fn scan(
     state: &Keyspace,
     prefix: &[u8],
-    mut each: impl FnMut(&[u8], &[u8]) -> Result<(), ShardError>,
+    mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), ShardError>,
 ) -> Result<(), ShardError> {
-    scan_from(state, prefix, prefix, |key, value| each(key, value).map(ControlFlow::Continue))
+    scan_from(state, prefix, prefix, |key, value| visit(key, value).map(ControlFlow::Continue))
 }
 
-/// The same for a whole table that is read once, and is not to fill the store's cache.
+/// Like [`scan`], but bypasses the store's cache. Use it to read a whole table once.
 fn scan_uncached(
     state: &Keyspace,
     prefix: &[u8],
-    mut each: impl FnMut(&[u8], &[u8]) -> Result<(), ShardError>,
+    mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), ShardError>,
 ) -> Result<(), ShardError> {
-    caught(|each| state.scan_uncached(prefix, each), |key, value| each(key, value).map(ControlFlow::Continue))
+    try_scan(|visit| state.scan_uncached(prefix, visit), |key, value| visit(key, value).map(ControlFlow::Continue))
 }
 
-/// Calls `each` for the keys with a prefix from `start` on, until it breaks, the end, or the first error.
+/// Calls `visit` for the keys with `prefix`, starting at `start`, until it breaks or fails.
 fn scan_from(
     state: &Keyspace,
     prefix: &[u8],
     start: &[u8],
-    each: impl FnMut(&[u8], &[u8]) -> Result<ControlFlow<()>, ShardError>,
+    visit: impl FnMut(&[u8], &[u8]) -> Result<ControlFlow<()>, ShardError>,
 ) -> Result<(), ShardError> {
-    caught(|each| state.scan_from(prefix, start, each), each)
+    try_scan(|visit| state.scan_from(prefix, start, visit), visit)
 }
 
-/// What a walk of the store calls with each key and its value.
-type Each<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>;
+/// The callback of a store scan, which receives each key and value.
+type Visitor<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>;
 
-/// Has the store walk with an `each` that can fail: its first error ends the walk.
-fn caught(
-    walk: impl FnOnce(Each<'_>) -> Result<(), dnc_consensus::StoreError>,
-    mut each: impl FnMut(&[u8], &[u8]) -> Result<ControlFlow<()>, ShardError>,
+/// Runs a store scan with a fallible callback. The first error stops the scan and is returned.
+fn try_scan(
+    run_scan: impl FnOnce(Visitor<'_>) -> Result<(), dnc_consensus::StoreError>,
+    mut visit: impl FnMut(&[u8], &[u8]) -> Result<ControlFlow<()>, ShardError>,
 ) -> Result<(), ShardError> {
     let mut outcome = Ok(());
-    walk(&mut |key, value| {
-        each(key, value).unwrap_or_else(|error| {
+    run_scan(&mut |key, value| {
+        visit(key, value).unwrap_or_else(|error| {
             outcome = Err(error);
             ControlFlow::Break(())
         })

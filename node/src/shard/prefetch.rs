@@ -1,15 +1,15 @@
-//! Has memory brought into the processor's caches without waiting for it. A place beyond the end is asked for in vain, and never read.
+//! CPU cache prefetch hints. An out-of-bounds index is harmless, because the address is never dereferenced.
 
 use branches::prefetch_read_data;
 
-/// Into the first cache.
+/// Prefetches `items[index]` into the L1 cache.
 #[inline]
-pub fn to_l1<T>(items: &[T], at: usize) {
-    prefetch_read_data::<T, 0>(items.as_ptr().wrapping_add(at));
+pub fn to_l1<T>(items: &[T], index: usize) {
+    prefetch_read_data::<T, 0>(items.as_ptr().wrapping_add(index));
 }
 
-/// Into the second cache, which has more lines on their way at a time: for what is fetched beside something else.
+/// Prefetches `items[index]` into the L2 cache, which allows more loads in flight. Use it alongside other prefetches.
 #[inline]
-pub fn to_l2<T>(items: &[T], at: usize) {
-    prefetch_read_data::<T, 1>(items.as_ptr().wrapping_add(at));
+pub fn to_l2<T>(items: &[T], index: usize) {
+    prefetch_read_data::<T, 1>(items.as_ptr().wrapping_add(index));
 }

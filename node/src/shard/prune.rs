@@ -1,75 +1,73 @@
-//! What a prune may delete. Pure.
+//! Decides which list versions and blocks can be pruned. No I/O.
 //!
-//! A version's content is, block by block, what the newest version of its *line* (itself and those
-//! that it was made from) has stored. So of a block only those are needed that are the newest of the
-//! line of some version that must stay readable.
+//! A version reads each block from the newest version in its *lineage* (itself and its ancestors) that stored the
+//! block. So a stored block is needed only if it is the newest in the lineage of a retained version.
 
 use std::collections::BTreeSet;
 
 use dnc_core::ids::VersionId;
 
-use super::versions::{Mark, MarkState};
+use super::versions::{VersionMeta, VersionPhase};
 
-/// What stays and what goes of a registry.
+/// The versions of a registry to retain and to drop.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Plan {
-    /// The lines of the versions that stay readable.
-    lines: Vec<BTreeSet<VersionId>>,
-    /// Complete versions that nobody wants any more.
-    pub given_up: Vec<VersionId>,
-    /// Versions of which not even the mark is needed, once their blocks are gone.
-    pub forgotten: Vec<VersionId>,
-    /// Versions below this one that have no mark may not come back.
+pub struct PrunePlan {
+    /// The lineages of the versions that must stay readable.
+    lineages: Vec<BTreeSet<VersionId>>,
+    /// Sealed (complete) versions that are no longer needed.
+    pub to_drop: Vec<VersionId>,
+    /// Versions whose metadata can be deleted once their blocks are gone.
+    pub to_purge: Vec<VersionId>,
+    /// A version below this one that has no metadata must not be re-created.
     pub floor: VersionId,
 }
 
-// === impl Plan ===
+// === impl PrunePlan ===
 
-impl Plan {
-    /// The plan for a registry with these versions, of which these are to be kept. Kept are, besides:
+impl PrunePlan {
+    /// Plans the pruning of a registry's versions. In addition to `keep`, the plan retains:
     ///
-    /// - versions in the making, and what they are made from;
-    /// - complete versions that are newer than all that are to be kept: they came to be after somebody looked at what
-    ///   there was.
-    pub fn new(marks: &[(VersionId, Mark)], keep: &BTreeSet<VersionId>) -> Plan {
+    /// - versions that are being staged, and their parents;
+    /// - sealed versions newer than all of `keep`, which were created after `keep` was computed.
+    pub fn new(metas: &[(VersionId, VersionMeta)], keep: &BTreeSet<VersionId>) -> PrunePlan {
         let newest = keep.last().copied().unwrap_or(VersionId(0));
         let floor = keep.first().copied().unwrap_or(VersionId(0));
-        let staging = |mark: &Mark| mark.state == MarkState::Staging;
-        let parents: BTreeSet<VersionId> = marks
+        let is_staging = |meta: &VersionMeta| meta.state == VersionPhase::Staging;
+        let parents: BTreeSet<VersionId> = metas
             .iter()
-            .filter(|(_, mark)| staging(mark))
-            .filter_map(|(_, mark)| mark.ancestry.first().copied())
+            .filter(|(_, meta)| is_staging(meta))
+            .filter_map(|(_, meta)| meta.ancestry.first().copied())
             .collect();
-        let mut plan = Plan { lines: Vec::new(), given_up: Vec::new(), forgotten: Vec::new(), floor };
-        for (version, mark) in marks {
-            let stays = match mark.state {
-                MarkState::Staging => true,
-                MarkState::Sealed(_) => keep.contains(version) || parents.contains(version) || *version > newest,
-                MarkState::Dropped => false,
+        let mut plan = PrunePlan { lineages: Vec::new(), to_drop: Vec::new(), to_purge: Vec::new(), floor };
+        for (version, meta) in metas {
+            let is_retained = match meta.state {
+                VersionPhase::Staging => true,
+                VersionPhase::Sealed(_) => keep.contains(version) || parents.contains(version) || *version > newest,
+                VersionPhase::Dropped => false,
             };
-            if stays {
-                plan.lines.push(line(*version, &mark.ancestry));
+            if is_retained {
+                plan.lineages.push(lineage(*version, &meta.ancestry));
                 continue;
             }
-            if mark.state != MarkState::Dropped {
-                plan.given_up.push(*version);
+            if meta.state != VersionPhase::Dropped {
+                plan.to_drop.push(*version);
             }
             if *version < floor {
-                plan.forgotten.push(*version);
+                plan.to_purge.push(*version);
             }
         }
         plan
     }
 
-    /// The versions whose blocks stay, of those that have stored one block.
-    pub fn spared(&self, stored: &[VersionId]) -> BTreeSet<VersionId> {
-        let newest_of = |line: &BTreeSet<VersionId>| stored.iter().filter(|version| line.contains(version)).max();
-        self.lines.iter().filter_map(newest_of).copied().collect()
+    /// Given the versions that store a copy of one block, returns those whose copy is still needed.
+    pub fn needed_copies(&self, stored: &[VersionId]) -> BTreeSet<VersionId> {
+        let newest_in = |lineage: &BTreeSet<VersionId>| stored.iter().filter(|version| lineage.contains(version)).max();
+        self.lineages.iter().filter_map(newest_in).copied().collect()
     }
 }
 
-/// A version and those that it was made from.
-pub fn line(version: VersionId, ancestry: &[VersionId]) -> BTreeSet<VersionId> {
+/// A version and its ancestors.
+pub fn lineage(version: VersionId, ancestry: &[VersionId]) -> BTreeSet<VersionId> {
     ancestry.iter().copied().chain([version]).collect()
 }
 
@@ -77,69 +75,69 @@ pub fn line(version: VersionId, ancestry: &[VersionId]) -> BTreeSet<VersionId> {
 mod tests {
     use std::collections::BTreeMap;
 
-    use dnc_core::command::Seal;
+    use dnc_core::command::SealSummary;
     use proptest::prelude::*;
 
     use super::*;
 
-    const SEALED: MarkState = MarkState::Sealed(Seal { checksum: 0, numbers: 0 });
+    const SEALED: VersionPhase = VersionPhase::Sealed(SealSummary { checksum: 0, numbers: 0 });
 
-    /// A registry of one shard: what is stored of each block, and what each version should read.
+    /// Models one registry in one shard: the stored copies of each block, and the expected content of each version.
     #[derive(Default)]
     struct Model {
         stored: BTreeMap<u64, BTreeMap<VersionId, u8>>,
-        marks: BTreeMap<VersionId, Mark>,
+        metas: BTreeMap<VersionId, VersionMeta>,
         content: BTreeMap<VersionId, BTreeMap<u64, u8>>,
-        last: u64,
+        last_version: u64,
     }
 
     impl Model {
-        /// Makes a version from another one; a content of 0 means that the block is gone.
-        fn load(&mut self, parent: Option<VersionId>, changes: &BTreeMap<u64, u8>, seal: bool) -> VersionId {
-            self.last += 1;
-            let version = VersionId(self.last);
+        /// Creates a version from `parent`. A value of 0 means that the block is deleted.
+        fn import(&mut self, parent: Option<VersionId>, changes: &BTreeMap<u64, u8>, seal: bool) -> VersionId {
+            self.last_version += 1;
+            let version = VersionId(self.last_version);
             let ancestry: Vec<VersionId> = parent
                 .iter()
                 .copied()
-                .chain(parent.iter().flat_map(|parent| self.marks[parent].ancestry.iter().copied()))
+                .chain(parent.iter().flat_map(|parent| self.metas[parent].ancestry.iter().copied()))
                 .collect();
             let mut content = parent.map_or_else(BTreeMap::new, |parent| self.content[&parent].clone());
             for (block, value) in changes {
                 self.stored.entry(*block).or_default().insert(version, *value);
                 content.insert(*block, *value);
             }
-            let state = if seal { SEALED } else { MarkState::Staging };
-            self.marks.insert(version, Mark { ancestry, state });
+            let state = if seal { SEALED } else { VersionPhase::Staging };
+            self.metas.insert(version, VersionMeta { ancestry, state });
             self.content.insert(version, content);
             version
         }
 
         fn read(&self, version: VersionId) -> BTreeMap<u64, u8> {
-            let line = line(version, &self.marks[&version].ancestry);
+            let lineage = lineage(version, &self.metas[&version].ancestry);
             let newest = |stored: &BTreeMap<VersionId, u8>| {
-                stored.iter().rev().find(|(version, _)| line.contains(version)).map(|(_, value)| *value)
+                stored.iter().rev().find(|(version, _)| lineage.contains(version)).map(|(_, value)| *value)
             };
             self.stored.iter().filter_map(|(block, stored)| Some((*block, newest(stored)?))).collect()
         }
 
-        fn prune(&mut self, keep: &BTreeSet<VersionId>, page: usize) {
+        fn prune(&mut self, keep: &BTreeSet<VersionId>, page_size: usize) {
             let (mut from, mut more) = (0, true);
             while more {
-                let marks: Vec<_> = self.marks.iter().map(|(id, mark)| (*id, mark.clone())).collect();
-                let plan = Plan::new(&marks, keep);
-                let blocks: Vec<u64> = self.stored.range(from..).map(|(block, _)| *block).take(page + 1).collect();
-                more = blocks.len() > page;
+                let metas: Vec<_> = self.metas.iter().map(|(id, meta)| (*id, meta.clone())).collect();
+                let plan = PrunePlan::new(&metas, keep);
+                let blocks: Vec<u64> = self.stored.range(from..).map(|(block, _)| *block).take(page_size + 1).collect();
+                more = blocks.len() > page_size;
                 from = blocks.last().copied().unwrap_or(0);
-                for block in blocks.into_iter().take(page) {
+                for block in blocks.into_iter().take(page_size) {
                     let stored = self.stored.get_mut(&block).expect("listed");
-                    let spared = plan.spared(&stored.keys().copied().collect::<Vec<_>>());
-                    stored.retain(|version, _| spared.contains(version));
+                    let needed = plan.needed_copies(&stored.keys().copied().collect::<Vec<_>>());
+                    stored.retain(|version, _| needed.contains(version));
                 }
-                for version in &plan.given_up {
-                    self.marks.insert(*version, Mark { ancestry: vec![], state: MarkState::Dropped });
+                for version in &plan.to_drop {
+                    self.metas.insert(*version, VersionMeta { ancestry: vec![], state: VersionPhase::Dropped });
                 }
                 if !more {
-                    plan.forgotten.iter().for_each(|version| drop(self.marks.remove(version)));
+                    plan.to_purge.iter().for_each(|version| drop(self.metas.remove(version)));
                 }
             }
             self.stored.retain(|_, stored| !stored.is_empty());
@@ -148,52 +146,52 @@ mod tests {
 
     #[derive(Clone, Debug)]
     enum Step {
-        /// Makes a version from the active one, and makes it active unless it is left in the making.
-        Load(BTreeMap<u64, u8>, bool),
+        /// Derives a version from the active one. If the flag is set, seals and activates it.
+        Import(BTreeMap<u64, u8>, bool),
         /// Makes an older version active again.
-        Back(usize),
-        /// Prunes to so many of the newest and the active one.
+        Rollback(usize),
+        /// Prunes all but the active version and the newest N. The fields are N and the page size.
         Prune(usize, usize),
     }
 
     fn step() -> impl Strategy<Value = Step> {
         let changes = proptest::collection::btree_map(0u64..8, 0u8..4, 0..6);
         prop_oneof![
-            4 => (changes, prop::bool::weighted(0.8)).prop_map(|(changes, seal)| Step::Load(changes, seal)),
-            1 => (0usize..6).prop_map(Step::Back),
-            2 => (0usize..4, 1usize..5).prop_map(|(newest, page)| Step::Prune(newest, page)),
+            4 => (changes, prop::bool::weighted(0.8)).prop_map(|(changes, seal)| Step::Import(changes, seal)),
+            1 => (0usize..6).prop_map(Step::Rollback),
+            2 => (0usize..4, 1usize..5).prop_map(|(newest, page_size)| Step::Prune(newest, page_size)),
         ]
     }
 
     proptest! {
         #[test]
-        fn every_version_that_is_kept_reads_as_it_was_sealed(steps in proptest::collection::vec(step(), 0..40)) {
+        fn pruning_preserves_content_of_retained_versions(steps in proptest::collection::vec(step(), 0..40)) {
             let mut model = Model::default();
             let mut active = None;
             for step in steps {
                 let sealed: Vec<VersionId> =
-                    model.marks.iter().filter(|(_, mark)| mark.state == SEALED).map(|(id, _)| *id).collect();
+                    model.metas.iter().filter(|(_, meta)| meta.state == SEALED).map(|(id, _)| *id).collect();
                 match step {
-                    Step::Load(changes, seal) => {
-                        let version = model.load(active, &changes, seal);
+                    Step::Import(changes, seal) => {
+                        let version = model.import(active, &changes, seal);
                         active = if seal { Some(version) } else { active };
                     }
-                    Step::Back(at) => active = sealed.iter().rev().nth(at).copied().or(active),
-                    Step::Prune(newest, page) => {
+                    Step::Rollback(index) => active = sealed.iter().rev().nth(index).copied().or(active),
+                    Step::Prune(newest, page_size) => {
                         let keep: BTreeSet<VersionId> =
                             sealed.iter().rev().take(newest).copied().chain(active).collect();
-                        model.prune(&keep, page);
+                        model.prune(&keep, page_size);
                         for version in &keep {
-                            prop_assert_eq!(model.marks[version].state, SEALED);
+                            prop_assert_eq!(model.metas[version].state, SEALED);
                         }
-                        // A second time there is nothing left to delete.
+                        // Pruning again deletes nothing.
                         let before = model.stored.clone();
                         model.prune(&keep, 100);
                         prop_assert_eq!(&model.stored, &before);
                     }
                 }
-                for (version, mark) in &model.marks {
-                    if mark.state != MarkState::Dropped {
+                for (version, meta) in &model.metas {
+                    if meta.state != VersionPhase::Dropped {
                         prop_assert_eq!(&model.read(*version), &model.content[version], "version {}", version);
                     }
                 }
@@ -202,24 +200,24 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_keeps_goes_and_what_came_later_stays() {
+    fn plan_drops_unneeded_versions_and_retains_newer_ones() {
         let mut model = Model::default();
-        let first = model.load(None, &BTreeMap::from([(1, 1), (2, 1)]), true);
-        let second = model.load(Some(first), &BTreeMap::from([(2, 2)]), true);
-        let making = model.load(Some(first), &BTreeMap::from([(1, 3)]), false);
-        let third = model.load(Some(second), &BTreeMap::from([(2, 3)]), true);
-        let late = model.load(Some(third), &BTreeMap::from([(3, 4)]), true);
-        let marks: Vec<_> = model.marks.iter().map(|(id, mark)| (*id, mark.clone())).collect();
-        let plan = Plan::new(&marks, &BTreeSet::from([third]));
-        // The first is what the one in the making is made from, and the last was not there yet for whoever asks.
-        assert_eq!(plan.given_up, [second]);
-        assert_eq!(plan.forgotten, [second]);
+        let first = model.import(None, &BTreeMap::from([(1, 1), (2, 1)]), true);
+        let second = model.import(Some(first), &BTreeMap::from([(2, 2)]), true);
+        let staging = model.import(Some(first), &BTreeMap::from([(1, 3)]), false);
+        let third = model.import(Some(second), &BTreeMap::from([(2, 3)]), true);
+        let late = model.import(Some(third), &BTreeMap::from([(3, 4)]), true);
+        let metas: Vec<_> = model.metas.iter().map(|(id, meta)| (*id, meta.clone())).collect();
+        let plan = PrunePlan::new(&metas, &BTreeSet::from([third]));
+        // `first` is the parent of a staging version, and `late` is newer than the keep set.
+        assert_eq!(plan.to_drop, [second]);
+        assert_eq!(plan.to_purge, [second]);
         assert_eq!(plan.floor, third);
-        assert_eq!(plan.spared(&[first, second, third]), BTreeSet::from([first, third]));
-        assert_eq!(plan.spared(&[second]), BTreeSet::from([second]), "the third is made of it");
-        assert_eq!(plan.spared(&[first, making]), BTreeSet::from([first, making]));
-        assert_eq!(plan.spared(&[late]), BTreeSet::from([late]));
-        let nothing = Plan::new(&marks, &BTreeSet::new());
-        assert_eq!((nothing.given_up, nothing.forgotten), (vec![], vec![]));
+        assert_eq!(plan.needed_copies(&[first, second, third]), BTreeSet::from([first, third]));
+        assert_eq!(plan.needed_copies(&[second]), BTreeSet::from([second]), "the third version inherits this block");
+        assert_eq!(plan.needed_copies(&[first, staging]), BTreeSet::from([first, staging]));
+        assert_eq!(plan.needed_copies(&[late]), BTreeSet::from([late]));
+        let empty_plan = PrunePlan::new(&metas, &BTreeSet::new());
+        assert_eq!((empty_plan.to_drop, empty_plan.to_purge), (vec![], vec![]));
     }
 }

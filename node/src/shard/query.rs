@@ -1,5 +1,5 @@
-//! Everything that is asked of a shard besides checks. The caller has made sure that this replica
-//! leads and has applied what was acknowledged. [`search`] finds suppressions.
+//! Serves all shard reads other than checks. The caller must ensure that this replica is the leader and has applied all
+//! acknowledged writes. [`search`] finds suppressions.
 
 use std::ops::ControlFlow;
 use std::sync::atomic::Ordering;
@@ -12,66 +12,66 @@ use dnc_core::exemption::Exemption;
 use dnc_core::feed::Topic;
 use dnc_core::ids::{RegistryId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::query::{ShardAnswer, ShardQuery};
+use dnc_core::query::{QueryResponse, ShardQuery};
 use dnc_core::suppression::Removal;
 use jiff::civil::Date;
 
-use super::records::{Kept, read_or_default};
+use super::records::{StoredExemption, read_or_default};
 use super::{Shard, ShardError, changes, feed, journal, keys, scan, scan_from, search, search_exemptions, tables};
 
-/// Bytes of records after which an answer ends.
-pub(super) const MAX_BYTES: usize = 4 << 20;
+/// A response ends once its records reach this size.
+pub(super) const MAX_RESPONSE_BYTES: usize = 4 << 20;
 
-/// Places of an index after which a page ends that has an entry at least.
-pub(super) const MAX_LOOKED: u64 = 20_000;
+/// A non-empty page ends after this many index entries have been scanned.
+pub(super) const MAX_SCANNED: u64 = 20_000;
 
 // === impl Shard ===
 
 impl Shard {
-    /// Where a feed ends, by what this replica has applied. Blocks.
+    /// The position of the last applied event in a feed. Blocks on disk I/O.
     pub fn feed_end(&self, topic: Topic) -> Result<u64, ShardError> {
         Ok(feed::page(&self.loaded()?.state, topic, None, 0)?.end)
     }
 
-    /// Answers a question, until the deadline. Blocks.
-    pub fn query(&self, query: &ShardQuery, deadline: Instant) -> Result<ShardAnswer, ShardError> {
+    /// Runs a query. Searches time out at `deadline`. Blocks on disk I/O.
+    pub fn query(&self, query: &ShardQuery, deadline: Instant) -> Result<QueryResponse, ShardError> {
         let loaded = self.loaded()?;
         let state = &loaded.state;
         match query {
             ShardQuery::Search(search) => search::page(state, search, deadline),
             ShardQuery::Exemptions { tenant, number } if self.owns(*number) => exemptions(state, *tenant, *number),
-            ShardQuery::Exemptions { .. } => Err(ShardError::Foreign),
+            ShardQuery::Exemptions { .. } => Err(ShardError::WrongShard),
             ShardQuery::SearchExemptions(search) => search_exemptions::page(state, search, deadline),
-            ShardQuery::ExemptTenants(number) => Ok(ShardAnswer::Tenants(loaded.exempt_tenants(*number))),
-            ShardQuery::Past(query) => self.past(&loaded, query).map(ShardAnswer::Past),
-            ShardQuery::Changes { after } => changes::page(state, *after).map(ShardAnswer::Changes),
+            ShardQuery::ExemptTenants(number) => Ok(QueryResponse::Tenants(loaded.exempt_tenants(*number))),
+            ShardQuery::Past(query) => self.history(&loaded, query).map(QueryResponse::Past),
+            ShardQuery::Changes { after } => changes::page(state, *after).map(QueryResponse::Changes),
             ShardQuery::NumberEvents { tenant, number, through } => {
-                feed::of_number(&loaded, *tenant, *number, *through).map(ShardAnswer::Feed)
+                feed::events_for_number(&loaded, *tenant, *number, *through).map(QueryResponse::Feed)
             }
-            ShardQuery::Live => live(state),
-            ShardQuery::Counts { tenant, first, last } => counts(state, *tenant, *first, *last),
+            ShardQuery::Live => active_counts(state),
+            ShardQuery::Counts { tenant, first, last } => daily_counts(state, *tenant, *first, *last),
             ShardQuery::Table { table, after } => tables::page(state, *table, after.as_deref()),
             ShardQuery::Blocks { registry, version, from } => {
                 Ok(tables::blocks(&*self.versions.content(state, (*registry, *version))?, *from))
             }
-            ShardQuery::Journal => journal::page(state).map(ShardAnswer::Journal),
-            ShardQuery::Cell(name) => read_or_default(state, &keys::cell(*name)).map(ShardAnswer::Cell),
+            ShardQuery::Journal => journal::page(state).map(QueryResponse::Journal),
+            ShardQuery::Cell(name) => read_or_default(state, &keys::cell(*name)).map(QueryResponse::Cell),
             ShardQuery::Feed { topic, after, .. } => {
-                feed::page(state, *topic, *after, self.barrier.load(Ordering::Acquire)).map(ShardAnswer::Feed)
+                feed::page(state, *topic, *after, self.barrier.load(Ordering::Acquire)).map(QueryResponse::Feed)
             }
         }
     }
 }
 
-/// All exemptions of a number: those that stand first, then as many of the ended ones as there is room for.
-fn exemptions(state: &Keyspace, tenant: TenantId, number: PhoneNumber) -> Result<ShardAnswer, ShardError> {
-    let (mut standing, mut ended): (Vec<(Exemption, Option<Removal>)>, Vec<_>) = Default::default();
+/// Returns a number's active exemptions, followed by as many ended ones as fit in the response.
+fn exemptions(state: &Keyspace, tenant: TenantId, number: PhoneNumber) -> Result<QueryResponse, ShardError> {
+    let (mut active, mut ended): (Vec<(Exemption, Option<Removal>)>, Vec<_>) = Default::default();
     let mut bytes = 0;
     scan(state, &keys::exemptions(tenant, number), |_, value| {
-        let (exemption, removal): Kept = codec::open(value)?;
+        let (exemption, removal): StoredExemption = codec::decode_stored(value)?;
         match removal {
-            None => standing.push((exemption, None)),
-            Some(removal) if bytes < MAX_BYTES => {
+            None => active.push((exemption, None)),
+            Some(removal) if bytes < MAX_RESPONSE_BYTES => {
                 bytes += value.len();
                 ended.push((exemption, Some(removal)));
             }
@@ -79,38 +79,43 @@ fn exemptions(state: &Keyspace, tenant: TenantId, number: PhoneNumber) -> Result
         }
         Ok(())
     })?;
-    standing.append(&mut ended);
-    Ok(ShardAnswer::Exemptions(standing))
+    active.append(&mut ended);
+    Ok(QueryResponse::Exemptions(active))
 }
 
-fn live(state: &Keyspace) -> Result<ShardAnswer, ShardError> {
-    let mut live: Vec<(RegistryId, TenantId, u64)> = Vec::new();
-    scan(state, &[keys::LIVE], |key, value| {
-        let (registry, tenant) = keys::parse_live(key)?;
-        live.push((registry, tenant, codec::open(value)?));
+fn active_counts(state: &Keyspace) -> Result<QueryResponse, ShardError> {
+    let mut totals: Vec<(RegistryId, TenantId, u64)> = Vec::new();
+    scan(state, &[keys::ACTIVE_COUNT], |key, value| {
+        let (registry, tenant) = keys::parse_active_count(key)?;
+        totals.push((registry, tenant, codec::decode_stored(value)?));
         Ok(())
     })?;
-    live.retain(|(_, _, count)| *count > 0);
-    Ok(ShardAnswer::Live(live))
+    totals.retain(|(_, _, count)| *count > 0);
+    Ok(QueryResponse::Live(totals))
 }
 
-fn counts(state: &Keyspace, tenant: Option<TenantId>, first: Date, last: Date) -> Result<ShardAnswer, ShardError> {
+fn daily_counts(
+    state: &Keyspace,
+    tenant: Option<TenantId>,
+    first: Date,
+    last: Date,
+) -> Result<QueryResponse, ShardError> {
     let mut counts: Vec<(TenantId, Date, Counts)> = Vec::new();
     let mut bytes = 0;
     let start = keys::counts(first, TenantId(0));
     scan_from(state, &[keys::COUNTS], &start, |key, value| {
-        let (day, of) = keys::parse_counts(key)?;
+        let (day, owner) = keys::parse_counts(key)?;
         if day > last {
             return Ok(ControlFlow::Break(()));
         }
-        if tenant.is_none_or(|only| only == of) {
+        if tenant.is_none_or(|wanted| wanted == owner) {
             bytes += value.len();
-            if bytes > MAX_BYTES {
-                return Err(ShardError::TooMuch(MAX_BYTES));
+            if bytes > MAX_RESPONSE_BYTES {
+                return Err(ShardError::ResponseTooLarge(MAX_RESPONSE_BYTES));
             }
-            counts.push((of, day, codec::open(value)?));
+            counts.push((owner, day, codec::decode_stored(value)?));
         }
         Ok(ControlFlow::Continue(()))
     })?;
-    Ok(ShardAnswer::Counts(counts))
+    Ok(QueryResponse::Counts(counts))
 }

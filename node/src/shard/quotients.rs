@@ -1,153 +1,163 @@
-//! Which numbers a sparse list holds, found by one look into memory.
+//! A hash set that tests whether a sparse list contains a number with a single cache miss.
 //!
-//! The way by blocks goes from a table to a block to its lines, and each step waits for memory. Here numbers are scattered over cells of
-//! one cache line each: a compact hash table by quotients (J. G. Cleary, "Compact hash tables using bidirectional linear probing", IEEE
-//! Transactions on Computers, 1984). Scattering loses nothing. The cell in which a number comes to lie says most of it, and the cell keeps
-//! the rest: what is found is the number, and never one like it.
+//! A lookup by block goes from a table to a block to its content, and each step waits for memory. Here, numbers are
+//! hashed into buckets of one cache line each, using quotienting (J. G. Cleary, "Compact hash tables using
+//! bidirectional linear probing", IEEE Transactions on Computers, 1984). The hash is a bijection. The bucket index
+//! implies its high bits and the bucket stores the rest, so there are no false positives.
 
-use dnc_core::bits::CHUNK;
+use dnc_core::bits::CHUNK_LEN;
 use dnc_core::block::{Block, BlockId, LINES};
 use dnc_core::number::PhoneNumber;
 use wide::u8x16;
 
 use super::prefetch;
 
-/// The numbers of a list must lie less than 2^34 from each other: those of one country do, where all have the same length.
+/// A list's numbers must be less than 2^34 apart. That holds within a country whose numbers all have the same length.
 const DOMAIN_BITS: u32 = 34;
 const DOMAIN: u64 = 1 << DOMAIN_BITS;
-/// Numbers that a cell has room for.
+/// The capacity of a bucket.
 const SLOTS: usize = 21;
-/// Numbers that a cell has on average. One cell in 160 then has more than there is room for.
-const FILL: usize = 12;
-/// Some number of the cell found no room in it.
-const OVERFULL: u8 = 1 << 7;
-/// So many cells at least: 24 bits then tell all places of a cell apart, and from those just before it.
-const MIN_CELLS: usize = (1 << (DOMAIN_BITS - 24)) + 1;
-/// What is looked for in the cell behind the last, which holds nothing, where a number is too far away to be listed.
-const NOTHING: Tag = [0; 3];
+/// Average numbers per bucket. At this load, 1 bucket in 160 overflows.
+const AVERAGE_LOAD: usize = 12;
+/// Marks a bucket in which at least one number did not fit.
+const OVERFLOWED: u8 = 1 << 7;
+/// With at least this many buckets, a 24-bit tag distinguishes all hashes of a bucket from each other and from those
+/// just before it.
+const MIN_BUCKETS: usize = (1 << (DOMAIN_BITS - 24)) + 1;
+/// The tag used for an out-of-range number, which is probed in the empty sentinel bucket.
+const OUT_OF_RANGE_TAG: Tag = [0; 3];
 
-/// Some numbers, most of them in cells.
-pub struct Quotients {
-    /// The least number that there may be.
+/// A compact set of numbers. It omits those that overflow their bucket.
+pub struct QuotientTable {
+    /// The lowest number that the table can contain.
     base: u64,
-    /// How many cells share the numbers. There is one more.
-    sharing: usize,
-    cells: Vec<Cell>,
+    /// The number of buckets, excluding the empty sentinel at the end.
+    bucket_count: usize,
+    buckets: Vec<Bucket>,
 }
 
-/// What lies in one cell: of each number the tag. All first bytes lie together, and all second, and all third.
+/// The tags of a bucket's numbers, stored as 3 arrays: all first bytes, all second bytes and all third bytes.
 #[repr(align(64))]
-struct Cell {
+struct Bucket {
     tags: [[u8; SLOTS]; 3],
-    /// How many slots are taken, or [`OVERFULL`].
-    taken: u8,
+    /// The number of used slots, or [`OVERFLOWED`].
+    used: u8,
 }
 
-/// The lowest 24 bits of a place, lowest byte first.
+/// The low 24 bits of a hash, little-endian.
 type Tag = [u8; 3];
 
-/// Where a number is looked for. It tells the number, so it has no `Debug`.
+/// The bucket and tag of a number. It reveals the phone number, so it does not implement `Debug`.
 #[derive(Clone, Copy)]
 pub struct Probe {
-    cell: u32,
+    bucket: u32,
     tag: Tag,
 }
 
-/// What is known of some numbers, a bit for each.
+/// Lookup results, with one bit per number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Known {
-    /// Those that are in the list.
-    pub held: u64,
-    /// Those that may be: their cells were full.
-    pub unsure: u64,
+pub struct ProbeResults {
+    /// The numbers that are in the list.
+    pub present: u64,
+    /// The numbers that were not found, but may be in the list because their bucket overflowed.
+    pub uncertain: u64,
 }
 
-// === impl Quotients ===
+// === impl QuotientTable ===
 
-impl Quotients {
-    /// Takes in all numbers of these blocks, ascending; so many there are. `None` if they are too few to be told apart, or too far from
-    /// each other.
-    pub fn new<'a, B>(numbers: u64, blocks: B) -> Option<Quotients>
+impl QuotientTable {
+    /// Builds a table from `blocks`, which must be in ascending order and contain `count` numbers in total. Returns
+    /// `None` if there are too few numbers for tags to be unique, or if they are too far apart.
+    pub fn new<'a, B>(count: u64, blocks: B) -> Option<QuotientTable>
     where
         B: DoubleEndedIterator<Item = (BlockId, &'a Block)> + Clone,
     {
-        let cells = usize::try_from(numbers).ok()? / FILL;
+        let buckets = usize::try_from(count).ok()? / AVERAGE_LOAD;
         let (first, last) = (blocks.clone().next()?.0.0, blocks.clone().next_back()?.0.0);
-        if cells < MIN_CELLS || last - first >= DOMAIN / u64::from(LINES) {
+        if buckets < MIN_BUCKETS || last - first >= DOMAIN / u64::from(LINES) {
             return None;
         }
         let base = first.checked_mul(u64::from(LINES))?;
-        let mut made =
-            Quotients { base, sharing: cells, cells: (0..=cells).map(|cell| Cell::empty(cell, cells)).collect() };
+        let mut table = QuotientTable {
+            base,
+            bucket_count: buckets,
+            buckets: (0..=buckets).map(|bucket| Bucket::empty(bucket, buckets)).collect(),
+        };
         for (BlockId(id), block) in blocks {
             for line in block.iter() {
-                let place = scatter((id - first) * u64::from(LINES) + u64::from(line));
-                let cell = made.cell_of(place);
-                made.cells[cell].put(place);
+                let hash = scatter((id - first) * u64::from(LINES) + u64::from(line));
+                let bucket = table.bucket_index(hash);
+                table.buckets[bucket].insert(hash);
             }
         }
-        Some(made)
+        Some(table)
     }
 
-    /// Says where these numbers are looked for, and has it brought from memory without waiting for it.
+    /// Appends a probe for each number and prefetches its bucket.
     #[inline]
-    pub fn seek(&self, numbers: &[PhoneNumber], probes: &mut Vec<Probe>) {
+    pub fn prefetch(&self, numbers: &[PhoneNumber], probes: &mut Vec<Probe>) {
         probes.extend(numbers.iter().map(|number| {
-            let near = number.to_u64().wrapping_sub(self.base);
-            let place = scatter(near);
-            let (cell, tag) = if near < DOMAIN { (self.cell_of(place), tag(place)) } else { (self.sharing, NOTHING) };
-            prefetch::to_l1(&self.cells, cell);
-            Probe { cell: cell as u32, tag }
+            let offset = number.to_u64().wrapping_sub(self.base);
+            let hash = scatter(offset);
+            let (bucket, tag) = if offset < DOMAIN {
+                (self.bucket_index(hash), tag(hash))
+            } else {
+                (self.bucket_count, OUT_OF_RANGE_TAG)
+            };
+            prefetch::to_l1(&self.buckets, bucket);
+            Probe { bucket: bucket as u32, tag }
         }));
     }
 
-    /// Looks up to 64 numbers up.
+    /// Looks up at most 64 probes.
     #[inline]
-    pub fn look_up(&self, numbers: &[Probe]) -> Known {
-        assert!(numbers.len() <= CHUNK, "a bit for each");
-        let (mut held, mut full) = (0, 0);
-        for (at, probe) in numbers.iter().enumerate() {
-            let cell = &self.cells[probe.cell as usize];
-            held |= u64::from(cell.has(probe.tag)) << at;
-            full |= u64::from(cell.taken == OVERFULL) << at;
+    pub fn look_up(&self, probes: &[Probe]) -> ProbeResults {
+        assert!(probes.len() <= CHUNK_LEN, "at most 64 probes fit in the result");
+        let (mut present, mut overflowed) = (0, 0);
+        for (index, probe) in probes.iter().enumerate() {
+            let bucket = &self.buckets[probe.bucket as usize];
+            present |= u64::from(bucket.contains(probe.tag)) << index;
+            overflowed |= u64::from(bucket.used == OVERFLOWED) << index;
         }
-        Known { held, unsure: full & !held }
+        ProbeResults { present, uncertain: overflowed & !present }
     }
 
-    /// Cells share the places out evenly, in order.
+    /// Each bucket covers an equal, contiguous range of hashes.
     #[inline]
-    fn cell_of(&self, place: u64) -> usize {
-        // A place is below 2^34, and of cells there are less than 2^30: a list that needed more would not be sparse.
-        (place.wrapping_mul(self.sharing as u64) >> DOMAIN_BITS) as usize
+    fn bucket_index(&self, hash: u64) -> usize {
+        // No overflow: a hash is below 2^34, and a sparse list has fewer than 2^30 buckets.
+        (hash.wrapping_mul(self.bucket_count as u64) >> DOMAIN_BITS) as usize
     }
 }
 
-// === impl Cell ===
+// === impl Bucket ===
 
-impl Cell {
-    /// The cell at this position among so many. In each slot is the place just before the cell, so none of its own is found.
-    fn empty(at: usize, cells: usize) -> Cell {
-        let before = ((at as u64 * DOMAIN) / cells as u64).wrapping_sub(1);
-        Cell { tags: tag(before).map(|byte| [byte; SLOTS]), taken: 0 }
+impl Bucket {
+    /// Creates bucket `index` of `buckets`. Unused slots have the tag of the hash just before the bucket's range, which
+    /// matches no probe.
+    fn empty(index: usize, buckets: usize) -> Bucket {
+        let before = ((index as u64 * DOMAIN) / buckets as u64).wrapping_sub(1);
+        Bucket { tags: tag(before).map(|byte| [byte; SLOTS]), used: 0 }
     }
 
-    fn put(&mut self, place: u64) {
-        let slot = usize::from(self.taken);
+    fn insert(&mut self, hash: u64) {
+        let slot = usize::from(self.used);
         if slot < SLOTS {
-            self.tags.iter_mut().zip(tag(place)).for_each(|(bytes, byte)| bytes[slot] = byte);
-            self.taken += 1;
+            self.tags.iter_mut().zip(tag(hash)).for_each(|(bytes, byte)| bytes[slot] = byte);
+            self.used += 1;
         } else {
-            self.taken = OVERFULL;
+            self.used = OVERFLOWED;
         }
     }
 
-    /// All slots are compared, whichever are taken: that needs no branch, and a branch would have to wait for memory.
+    /// Compares all slots, used or not, to avoid a branch that would wait for memory.
     #[inline]
-    fn has(&self, tag: Tag) -> bool {
+    fn contains(&self, tag: Tag) -> bool {
         let [a, b, c] = tag.map(u8x16::splat);
-        // Sixteen at a time; those in the middle twice.
+        // Two overlapping 16-lane comparisons cover all slots.
         let equal = |first: usize| {
-            let lanes = |bytes: &[u8; SLOTS]| u8x16::from_array(*bytes[first..].first_chunk().expect("as many follow"));
+            let lanes =
+                |bytes: &[u8; SLOTS]| u8x16::from_array(*bytes[first..].first_chunk().expect("16 bytes remain"));
             let [first, second, third] = &self.tags;
             lanes(first).simd_eq(a) & lanes(second).simd_eq(b) & lanes(third).simd_eq(c)
         };
@@ -156,17 +166,16 @@ impl Cell {
 }
 
 #[inline]
-fn tag(place: u64) -> Tag {
-    let [a, b, c, ..] = place.to_le_bytes();
+fn tag(hash: u64) -> Tag {
+    let [a, b, c, ..] = hash.to_le_bytes();
     [a, b, c]
 }
 
-/// Spreads numbers below 2^34 evenly over the same range, no two to one place: multiplying by an odd number and shifting a value into itself
-/// can both be undone.
+/// A bijective hash on values below 2^34. Multiplying by an odd number and an xor-shift are both invertible.
 #[inline]
-fn scatter(near: u64) -> u64 {
-    let near = near.wrapping_mul(0x9e37_79b9_7f4a_7c15) % DOMAIN;
-    (near ^ near >> (DOMAIN_BITS / 2)).wrapping_mul(0xd6e8_feb8_6659_fd93) % DOMAIN
+fn scatter(offset: u64) -> u64 {
+    let offset = offset.wrapping_mul(0x9e37_79b9_7f4a_7c15) % DOMAIN;
+    (offset ^ offset >> (DOMAIN_BITS / 2)).wrapping_mul(0xd6e8_feb8_6659_fd93) % DOMAIN
 }
 
 #[cfg(test)]
@@ -179,12 +188,12 @@ mod tests {
 
     use super::*;
 
-    /// So many numbers of these blocks, and the quotients of these.
-    fn made(seed: u64, first: u64, blocks: u64, numbers: usize) -> (BTreeSet<u64>, Option<Quotients>) {
-        let mut random = Random::new(seed);
+    /// Generates `numbers` random numbers in `blocks` blocks starting at `first`, and builds their table.
+    fn random_table(seed: u64, first: u64, blocks: u64, numbers: usize) -> (BTreeSet<u64>, Option<QuotientTable>) {
+        let mut rng = Random::new(seed);
         let mut listed = BTreeSet::from([first * 10_000]);
         while listed.len() < numbers {
-            listed.insert(first * 10_000 + random.below(blocks * 10_000));
+            listed.insert(first * 10_000 + rng.below(blocks * 10_000));
         }
         let all: Vec<u64> = listed.iter().copied().collect();
         let blocks: Vec<(BlockId, Block)> = all
@@ -195,66 +204,66 @@ mod tests {
                 (BlockId(numbers[0] / 10_000), builder.build())
             })
             .collect();
-        let quotients = Quotients::new(all.len() as u64, blocks.iter().map(|(id, block)| (*id, block)));
+        let quotients = QuotientTable::new(all.len() as u64, blocks.iter().map(|(id, block)| (*id, block)));
         (listed, quotients)
     }
 
-    /// What [`scatter`] was given.
-    fn gather(place: u64) -> u64 {
-        // Each step doubles the bits of the inverse that are right (Newton's method).
+    /// The inverse of [`scatter`].
+    fn unscatter(hash: u64) -> u64 {
+        // Each step of Newton's method doubles the number of correct bits in the inverse.
         let inverse = |odd: u64| (0..5).fold(odd, |x, _| x.wrapping_mul(2u64.wrapping_sub(odd.wrapping_mul(x))));
-        let near = place.wrapping_mul(inverse(0xd6e8_feb8_6659_fd93)) % DOMAIN;
-        (near ^ near >> (DOMAIN_BITS / 2)).wrapping_mul(inverse(0x9e37_79b9_7f4a_7c15)) % DOMAIN
+        let offset = hash.wrapping_mul(inverse(0xd6e8_feb8_6659_fd93)) % DOMAIN;
+        (offset ^ offset >> (DOMAIN_BITS / 2)).wrapping_mul(inverse(0x9e37_79b9_7f4a_7c15)) % DOMAIN
     }
 
     proptest! {
         #[test]
-        fn no_two_numbers_are_scattered_to_one_place(near in 0..DOMAIN) {
-            prop_assert_eq!(gather(scatter(near)), near);
+        fn scatter_is_invertible(offset in 0..DOMAIN) {
+            prop_assert_eq!(unscatter(scatter(offset)), offset);
         }
     }
 
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(24))]
         #[test]
-        fn a_listed_number_is_held_or_its_cell_is_full_and_no_other_is_held(
+        fn lookup_is_exact_unless_bucket_overflowed(
             seed in any::<u64>(), first in prop_oneof![Just(1_201_200u64), Just(44_207_946), Just(49_301_234_567)],
-            blocks in 100..700_000u64, numbers in MIN_CELLS * FILL..30_000,
+            blocks in 100..700_000u64, numbers in MIN_BUCKETS * AVERAGE_LOAD..30_000,
         ) {
-            let (listed, quotients) = made(seed, first, blocks, numbers);
-            let (quotients, base) = (quotients.expect("enough, and near each other"), first * 10_000);
-            // The numbers next to a listed one, those of which a cell would keep the same, and those that are too far away.
-            let like = |number: u64| {
-                let place = scatter(number - base);
-                let same = (1..5).map(move |turn| base + gather((place + (turn << 24)) % DOMAIN));
-                same.chain([number, number + 1, number + DOMAIN, number - DOMAIN.min(number)])
+            let (listed, quotients) = random_table(seed, first, blocks, numbers);
+            let (quotients, base) = (quotients.expect("enough numbers within range"), first * 10_000);
+            // Probe each listed number, its neighbor, numbers with the same tag, and out-of-range numbers.
+            let similar = |number: u64| {
+                let hash = scatter(number - base);
+                let same_tag = (1..5).map(move |step| base + unscatter((hash + (step << 24)) % DOMAIN));
+                same_tag.chain([number, number + 1, number + DOMAIN, number - DOMAIN.min(number)])
             };
-            let asked: Vec<PhoneNumber> =
-                listed.iter().flat_map(|number| like(*number)).filter_map(|number| PhoneNumber::from_u64(number).ok()).collect();
-            let mut left = 0;
-            for chunk in asked.chunks(CHUNK) {
+            let queried: Vec<PhoneNumber> =
+                listed.iter().flat_map(|number| similar(*number)).filter_map(|number| PhoneNumber::from_u64(number).ok()).collect();
+            let mut fallbacks = 0;
+            for chunk in queried.chunks(CHUNK_LEN) {
                 let mut probes = Vec::new();
-                quotients.seek(chunk, &mut probes);
-                let Known { held, unsure } = quotients.look_up(&probes);
-                prop_assert_eq!(held & unsure, 0);
-                left += unsure.count_ones() as usize;
-                for (at, number) in chunk.iter().enumerate() {
-                    let (held, unsure) = (held >> at & 1 == 1, unsure >> at & 1 == 1);
+                quotients.prefetch(chunk, &mut probes);
+                let ProbeResults { present, uncertain } = quotients.look_up(&probes);
+                prop_assert_eq!(present & uncertain, 0);
+                fallbacks += uncertain.count_ones() as usize;
+                for (index, number) in chunk.iter().enumerate() {
+                    let (present, uncertain) = (present >> index & 1 == 1, uncertain >> index & 1 == 1);
                     let is_listed = listed.contains(&number.to_u64());
-                    prop_assert!(held <= is_listed && is_listed <= (held || unsure));
-                    // What is too far away is never left to the blocks.
-                    prop_assert!(!unsure || number.to_u64().wrapping_sub(base) < DOMAIN);
+                    prop_assert!(present <= is_listed && is_listed <= (present || uncertain));
+                    // An out-of-range number never needs the fallback to blocks.
+                    prop_assert!(!uncertain || number.to_u64().wrapping_sub(base) < DOMAIN);
                 }
             }
-            // It is of use: few are left to the blocks.
-            prop_assert!(left < asked.len() / 20);
+            // Fewer than 5% of lookups need the fallback to blocks.
+            prop_assert!(fallbacks < queried.len() / 20);
         }
     }
 
     #[test]
-    fn few_numbers_and_such_as_are_far_from_each_other_have_none() {
-        assert!(made(1, 1_201_200, 1_000, MIN_CELLS * FILL - 1).1.is_none());
-        assert!(made(1, 1_201_200, 1_000, MIN_CELLS * FILL).1.is_some());
-        assert!(made(1, 1_201_200, 2_000_000, MIN_CELLS * FILL).1.is_none());
+    fn no_table_for_too_few_or_distant_numbers() {
+        assert!(random_table(1, 1_201_200, 1_000, MIN_BUCKETS * AVERAGE_LOAD - 1).1.is_none());
+        assert!(random_table(1, 1_201_200, 1_000, MIN_BUCKETS * AVERAGE_LOAD).1.is_some());
+        assert!(random_table(1, 1_201_200, 2_000_000, MIN_BUCKETS * AVERAGE_LOAD).1.is_none());
     }
 }

@@ -1,9 +1,9 @@
-//! Suppressions and exemptions as they are stored.
+//! The stored form of suppressions (opt-outs) and exemptions.
 
 use std::collections::BTreeSet;
 
 use dnc_consensus::{Keyspace, StoreError};
-use dnc_core::codec::{self, Stored};
+use dnc_core::codec::{self, StoredType};
 use dnc_core::exemption::Exemption;
 use dnc_core::suppression::{Removal, Suppression};
 use dnc_proto::internal::{ExemptionDetails, SuppressionDetails};
@@ -11,130 +11,131 @@ use prost::Message;
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::ShardError;
-use super::keys::{self, BundleId, EntryName, ExemptionName, LiveKey};
-use super::loaded::Loaded;
+use super::keys::{self, BundleId, EntryKey, ExemptionKey, SuppressionKey};
+use super::loaded::LoadedState;
 
-/// A suppression that stands, as its table has it.
+/// The stored value of an active suppression. A bundle is a group of similar suppressions that share index keys.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum EntryValue {
-    /// Whole, and with index keys of its own.
+    /// A full record with its own index keys.
     Own(Suppression),
-    /// Whole, and in the indexes with its bundle.
+    /// A full record that is indexed through its bundle.
     Indexed(BundleId, Suppression),
-    /// All but its name is what the bundle says.
+    /// Equal to the bundle's shared record, except for the fields in its key.
     Bundled(BundleId),
 }
 
-/// What release 0.1 stored of it: it was whole.
+/// The format of release 0.1, which always stored the full record.
 #[derive(Deserialize)]
-pub struct FirstEntryValue(<Suppression as Stored>::Codec3);
+pub struct LegacyEntryValue(<Suppression as StoredType>::Codec3);
 
-impl Serialize for FirstEntryValue {
+impl Serialize for LegacyEntryValue {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_newtype_variant("EntryValue", 0, "Own", &self.0)
     }
 }
 
-impl Stored for EntryValue {
-    type Codec3 = FirstEntryValue;
+impl StoredType for EntryValue {
+    type Codec3 = LegacyEntryValue;
 }
 
-/// A suppression that was removed, and how.
-pub type Trace = (Suppression, Removal);
+/// A removed suppression and its removal.
+pub type RemovedSuppression = (Suppression, Removal);
 
-/// An exemption, and how it ended, if it did.
-pub type Kept = (Exemption, Option<Removal>);
+/// An exemption, and its removal if it has ended.
+pub type StoredExemption = (Exemption, Option<Removal>);
 
-/// What became of a suppression or an exemption.
+/// The lifecycle state of a suppression or an exemption.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EntryState {
-    /// There never was one.
+    /// The entry never existed.
     Unknown,
-    /// It stands.
-    Stands,
-    /// It was removed.
+    /// The entry is in effect.
+    Active,
+    /// The entry was removed or has ended.
     Removed,
 }
 
-/// What people said of a suppression.
-pub fn said(suppression: &Suppression) -> Result<SuppressionDetails, ShardError> {
+/// Decodes a suppression's descriptive fields.
+pub fn suppression_details(suppression: &Suppression) -> Result<SuppressionDetails, ShardError> {
     Ok(SuppressionDetails::decode(suppression.details.as_slice())?)
 }
 
-/// What people said of an exemption.
-pub fn said_of_exemption(exemption: &Exemption) -> Result<ExemptionDetails, ShardError> {
+/// Decodes an exemption's descriptive fields.
+pub fn exemption_details(exemption: &Exemption) -> Result<ExemptionDetails, ShardError> {
     Ok(ExemptionDetails::decode(exemption.details.as_slice())?)
 }
 
-/// The file or system that an exemption came from; empty if that was not said.
-pub fn source_of(exemption: &Exemption) -> Result<String, ShardError> {
-    Ok(said_of_exemption(exemption)?.source)
+/// The file or system that an exemption came from, or an empty string if it is unspecified.
+pub fn exemption_source(exemption: &Exemption) -> Result<String, ShardError> {
+    Ok(exemption_details(exemption)?.source)
 }
 
-/// What stands for a text in an index. Whoever finds an entry by it compares the text itself.
-pub fn hash(text: &str) -> u128 {
+/// Hashes text for an index key. Searches must still compare the text itself.
+pub fn hash_text(text: &str) -> u128 {
     xxhash_rust::xxh3::xxh3_128(text.as_bytes())
 }
 
-/// A suppression that stands, by its key and value in their table. `get` reads the same state.
-pub fn entry(
+/// Decodes an active suppression from its key and value. `get` must read from the same state.
+pub fn decode_suppression(
     key: &[u8],
     value: &[u8],
     get: impl FnOnce(&[u8]) -> Result<Option<Vec<u8>>, StoreError>,
-) -> Result<(EntryName, Suppression), ShardError> {
-    let name = EntryName::parse_whole(key)?;
-    let suppression = match codec::open(value)? {
+) -> Result<(SuppressionKey, Suppression), ShardError> {
+    let entry_key = SuppressionKey::parse_record_key(key)?;
+    let suppression = match codec::decode_stored(value)? {
         EntryValue::Own(suppression) | EntryValue::Indexed(_, suppression) => suppression,
         EntryValue::Bundled(bundle) => {
-            let common: Suppression = codec::decode(&get(&bundle.common())?.ok_or(ShardError::Index)?)?;
-            Suppression { id: name.id, ..common }
+            let shared: Suppression = codec::decode(&get(&bundle.shared_key())?.ok_or(ShardError::Inconsistent)?)?;
+            Suppression { id: entry_key.id, ..shared }
         }
     };
-    Ok((name, suppression))
+    Ok((entry_key, suppression))
 }
 
-/// A suppression, if it stands.
-pub fn read_entry(state: &Keyspace, name: EntryName) -> Result<Option<Suppression>, ShardError> {
-    let key = name.whole(keys::ENTRY);
+/// Reads a suppression, or returns `None` if it is not active.
+pub fn read_suppression(state: &Keyspace, entry_key: SuppressionKey) -> Result<Option<Suppression>, ShardError> {
+    let key = entry_key.record_key(keys::ACTIVE);
     let Some(value) = state.get(&key)? else { return Ok(None) };
-    Ok(Some(entry(&key, &value, |key| state.get(key))?.1))
+    Ok(Some(decode_suppression(&key, &value, |key| state.get(key))?.1))
 }
 
-/// What became of a suppression.
-pub fn fate_of(loaded: &Loaded, name: EntryName) -> Result<EntryState, ShardError> {
-    Ok(fates_of(loaded, &[name])?[0])
+/// Whether a suppression is active, removed or unknown.
+pub fn suppression_state(loaded: &LoadedState, entry_key: SuppressionKey) -> Result<EntryState, ShardError> {
+    Ok(suppression_states(loaded, &[entry_key])?[0])
 }
 
-/// What became of each of these suppressions.
-pub fn fates_of(loaded: &Loaded, names: &[EntryName]) -> Result<Vec<EntryState>, ShardError> {
-    let past = loaded.past.current();
-    let known: Vec<_> = names.iter().filter(|name| past.may_contain(name.number)).collect();
-    let traces: Vec<_> = known.iter().map(|name| name.whole(keys::TRACE)).collect();
-    let found = loaded.state.have(&traces)?;
-    let removed: BTreeSet<_> = known.into_iter().zip(found).filter_map(|(name, found)| found.then_some(name)).collect();
-    let fate = |name: &EntryName| match loaded.stands(LiveKey::Suppression(*name)) {
-        true => EntryState::Stands,
-        false if removed.contains(name) => EntryState::Removed,
+/// Returns the state of each suppression, in order.
+pub fn suppression_states(loaded: &LoadedState, entry_keys: &[SuppressionKey]) -> Result<Vec<EntryState>, ShardError> {
+    let ended_filter = loaded.ended_filter.current();
+    let candidates: Vec<_> = entry_keys.iter().filter(|entry_key| ended_filter.may_contain(entry_key.number)).collect();
+    let removed_keys: Vec<_> = candidates.iter().map(|entry_key| entry_key.record_key(keys::REMOVED)).collect();
+    let exists = loaded.state.contains_keys(&removed_keys)?;
+    let removed: BTreeSet<_> =
+        candidates.into_iter().zip(exists).filter_map(|(entry_key, exists)| exists.then_some(entry_key)).collect();
+    let state = |entry_key: &SuppressionKey| match loaded.is_active(EntryKey::Suppression(*entry_key)) {
+        true => EntryState::Active,
+        false if removed.contains(entry_key) => EntryState::Removed,
         false => EntryState::Unknown,
     };
-    Ok(names.iter().map(fate).collect())
+    Ok(entry_keys.iter().map(state).collect())
 }
 
-/// What became of an exemption.
-pub fn fate_of_exemption(loaded: &Loaded, name: ExemptionName) -> Result<EntryState, ShardError> {
-    if loaded.stands(LiveKey::Exemption(name)) {
-        return Ok(EntryState::Stands);
+/// Whether an exemption is active, ended or unknown.
+pub fn exemption_state(loaded: &LoadedState, entry_key: ExemptionKey) -> Result<EntryState, ShardError> {
+    if loaded.is_active(EntryKey::Exemption(entry_key)) {
+        return Ok(EntryState::Active);
     }
-    let ended = loaded.may_have_past(name.number) && loaded.state.get(&name.whole())?.is_some();
+    let ended = loaded.may_have_ended_entries(entry_key.number) && loaded.state.get(&entry_key.record_key())?.is_some();
     Ok(if ended { EntryState::Removed } else { EntryState::Unknown })
 }
 
-/// Reads a value.
-pub fn read<T: Stored>(state: &Keyspace, key: &[u8]) -> Result<Option<T>, ShardError> {
-    Ok(state.get(key)?.map(|bytes| codec::open(&bytes)).transpose()?)
+/// Reads and decodes a value written by any release.
+pub fn read<T: StoredType>(state: &Keyspace, key: &[u8]) -> Result<Option<T>, ShardError> {
+    Ok(state.get(key)?.map(|bytes| codec::decode_stored(&bytes)).transpose()?)
 }
 
-/// The same for a value that release 0.1 did not have, and that is its default until it is written.
+/// Reads a value of a type added after release 0.1, or returns its default if the key is missing.
 pub fn read_or_default<T: serde::de::DeserializeOwned + Default>(
     state: &Keyspace,
     key: &[u8],
@@ -152,14 +153,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_entry_of_release_0_1_opens() {
+    fn decodes_release_0_1_entry() {
         let number = PhoneNumber::from_u64(12_015_550_100).expect("a number");
-        let name = EntryName { number, registry: RegistryId(1), tenant: TenantId(2), id: RequestId(3) };
-        // Its fields in the order that they had: from the id to the day of the last verification, and no metadata.
+        let entry_key = SuppressionKey { number, registry: RegistryId(1), tenant: TenantId(2), id: RequestId(3) };
+        // The fields in release 0.1's order, from the ID to the last verification time, with empty metadata.
         let texts = ("reason", "source", "added by");
         let value = codec3::encode(&(
-            name.id,
-            name.tenant,
+            entry_key.id,
+            entry_key.tenant,
             Scope::Tenant,
             Origin::Consumer,
             texts,
@@ -170,8 +171,9 @@ mod tests {
             (),
         ));
         let value = [value, vec![0]].concat();
-        let (found, suppression) = entry(&name.whole(keys::ENTRY), &value, |_| Ok(None)).expect("opens");
-        assert_eq!((found, suppression.added_ms, suppression.verified_ms), (name, 5, 6));
-        assert_eq!(said(&suppression).expect("details").added_by, "added by");
+        let (decoded_key, suppression) =
+            decode_suppression(&entry_key.record_key(keys::ACTIVE), &value, |_| Ok(None)).expect("decode");
+        assert_eq!((decoded_key, suppression.added_ms, suppression.verified_ms), (entry_key, 5, 6));
+        assert_eq!(suppression_details(&suppression).expect("details").added_by, "added by");
     }
 }

@@ -1,23 +1,23 @@
-//! The requests that were applied lately: a repeated one is recognised and answered as before. Pure.
+//! A cache of recently applied requests, so that a retry is detected and gets the original reply. No I/O.
 
 use std::collections::{HashMap, VecDeque};
 
-use dnc_core::codec::{Stored, codec3};
+use dnc_core::codec::{StoredType, codec3};
 use dnc_core::command::ShardReply;
 use dnc_core::ids::RequestId;
 use serde::{Deserialize, Serialize};
 
-/// Requests remembered in a shard.
+/// The capacity of the cache in each shard.
 pub const MAX_REQUESTS: usize = 65_536;
 
-/// What a request was about, as a hash: the same id with anything else is another request. What may
-/// differ when a request is repeated (the time, the entries that its maker saw) is not part of it.
+/// A hash of a request's content. The same ID with another fingerprint is a different request. It excludes fields that
+/// may change in a retry, such as the time or the entry IDs that the client read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Subject(u64);
+pub struct Fingerprint(u64);
 
-/// What kind of request it was.
+/// The kind of a request, which is part of its fingerprint. `Release` is the removal of a suppression.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub enum Kind {
+pub enum RequestKind {
     Suppress,
     SuppressMany,
     Release,
@@ -28,7 +28,7 @@ pub enum Kind {
     Claim,
 }
 
-/// What came of a request.
+/// The result of a request, with the count of affected entries where there is one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
     Suppressed,
@@ -41,42 +41,42 @@ pub enum Outcome {
     Claimed,
 }
 
-/// A request that was applied.
+/// The stored record of an applied request. `subject` is the fingerprint of its content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Answered {
+pub struct AppliedRequest {
     pub request: RequestId,
-    pub subject: Subject,
+    pub subject: Fingerprint,
     pub outcome: Outcome,
 }
 
-impl Stored for Answered {
-    type Codec3 = Answered;
+impl StoredType for AppliedRequest {
+    type Codec3 = AppliedRequest;
 }
 
-/// What is known of a request.
+/// The result of looking up a request in the cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Seen {
-    /// Nothing.
+pub enum RequestStatus {
+    /// The ID is not in the cache.
     New,
-    /// It was applied.
-    Before(Outcome),
-    /// Its id named another one.
-    Other,
+    /// The same request was already applied.
+    Applied(Outcome),
+    /// A different request used this ID.
+    Conflict,
 }
 
-/// The requests applied lately, in the order of the log.
+/// Recently applied requests, in log order.
 #[derive(Default)]
-pub struct Requests {
+pub struct RecentRequests {
     order: VecDeque<(u64, RequestId)>,
-    answered: HashMap<RequestId, (Subject, Outcome)>,
+    by_id: HashMap<RequestId, (Fingerprint, Outcome)>,
 }
 
-// === impl Subject ===
+// === impl Fingerprint ===
 
-impl Subject {
-    /// Of a request of this kind about this. Stored requests have such hashes, of all releases.
-    pub fn of(kind: Kind, about: &impl Serialize) -> Subject {
-        Subject(xxhash_rust::xxh3::xxh3_64(&codec3::encode(&(kind, about))))
+impl Fingerprint {
+    /// Hashes a request's kind and content. Fingerprints are stored, so they must be the same in all releases.
+    pub fn new(kind: RequestKind, content: &impl Serialize) -> Fingerprint {
+        Fingerprint(xxhash_rust::xxh3::xxh3_64(&codec3::encode(&(kind, content))))
     }
 }
 
@@ -88,7 +88,7 @@ impl Outcome {
         match self {
             Outcome::Suppressed => ShardReply::Suppressed { id: request, exemptions_ended: 0 },
             Outcome::SuppressedMany(added) => ShardReply::SuppressedMany { added, exemptions_ended: Vec::new() },
-            Outcome::Released(removed) => ShardReply::Released { removed },
+            Outcome::Released(removed) => ShardReply::Unsuppressed { removed },
             Outcome::Verified(entries) => ShardReply::Verified { entries },
             Outcome::Granted => ShardReply::Granted { id: request },
             Outcome::Revoked(removed) => ShardReply::Revoked { removed },
@@ -98,35 +98,35 @@ impl Outcome {
     }
 }
 
-// === impl Requests ===
+// === impl RecentRequests ===
 
-impl Requests {
-    /// What is known of a request.
-    pub fn look(&self, request: RequestId, subject: Subject) -> Seen {
-        match self.answered.get(&request) {
-            None => Seen::New,
-            Some((known, outcome)) if *known == subject => Seen::Before(*outcome),
-            Some(_) => Seen::Other,
+impl RecentRequests {
+    /// Determines whether a request is new, a retry, or a conflicting use of its ID.
+    pub fn status(&self, request: RequestId, fingerprint: Fingerprint) -> RequestStatus {
+        match self.by_id.get(&request) {
+            None => RequestStatus::New,
+            Some((stored, outcome)) if *stored == fingerprint => RequestStatus::Applied(*outcome),
+            Some(_) => RequestStatus::Conflict,
         }
     }
 
-    /// Remembers a request; the log index of one to be forgotten for it, if there are too many.
-    pub fn remember(&mut self, index: u64, answered: Answered) -> Option<u64> {
-        self.order.push_back((index, answered.request));
-        self.answered.insert(answered.request, (answered.subject, answered.outcome));
+    /// Adds a request. If that evicts the oldest one, returns the evicted request's log index.
+    pub fn insert(&mut self, index: u64, applied: AppliedRequest) -> Option<u64> {
+        self.order.push_back((index, applied.request));
+        self.by_id.insert(applied.request, (applied.subject, applied.outcome));
         if self.order.len() <= MAX_REQUESTS {
             return None;
         }
         let (index, request) = self.order.pop_front()?;
-        self.answered.remove(&request);
+        self.by_id.remove(&request);
         Some(index)
     }
 
-    /// Forgets a request, most likely one of the last; its log index, if it was known.
-    pub fn forget(&mut self, request: RequestId) -> Option<u64> {
-        self.answered.remove(&request)?;
-        let at = self.order.iter().rposition(|(_, known)| *known == request)?;
-        self.order.remove(at).map(|(index, _)| index)
+    /// Removes a request and returns its log index. Searches from the end, because the request is usually recent.
+    pub fn remove(&mut self, request: RequestId) -> Option<u64> {
+        self.by_id.remove(&request)?;
+        let position = self.order.iter().rposition(|(_, stored)| *stored == request)?;
+        self.order.remove(position).map(|(index, _)| index)
     }
 }
 
@@ -134,29 +134,33 @@ impl Requests {
 mod tests {
     use super::*;
 
-    fn answered(id: u128) -> Answered {
-        Answered { request: RequestId(id), subject: Subject::of(Kind::Release, &7), outcome: Outcome::Released(3) }
-    }
-
-    #[test]
-    fn the_oldest_request_is_forgotten_first() {
-        let mut requests = Requests::default();
-        for index in 0..MAX_REQUESTS as u64 {
-            assert_eq!(requests.remember(index, answered(index.into())), None);
+    fn applied_request(id: u128) -> AppliedRequest {
+        AppliedRequest {
+            request: RequestId(id),
+            subject: Fingerprint::new(RequestKind::Release, &7),
+            outcome: Outcome::Released(3),
         }
-        assert_eq!(requests.remember(1 << 40, answered(1 << 40)), Some(0));
-        let subject = answered(0).subject;
-        assert_eq!(requests.look(RequestId(0), subject), Seen::New);
-        assert_eq!(requests.look(RequestId(1), subject), Seen::Before(Outcome::Released(3)));
     }
 
     #[test]
-    fn a_request_id_that_named_another_request_is_not_taken_for_a_repetition() {
-        let mut requests = Requests::default();
-        requests.remember(1, answered(7));
-        let same = requests.look(RequestId(7), Subject::of(Kind::Release, &7));
-        assert_eq!(same, Seen::Before(Outcome::Released(3)));
-        assert_eq!(requests.look(RequestId(7), Subject::of(Kind::Release, &8)), Seen::Other);
-        assert_eq!(requests.look(RequestId(7), Subject::of(Kind::Verify, &7)), Seen::Other);
+    fn oldest_request_is_evicted_first() {
+        let mut requests = RecentRequests::default();
+        for index in 0..MAX_REQUESTS as u64 {
+            assert_eq!(requests.insert(index, applied_request(index.into())), None);
+        }
+        assert_eq!(requests.insert(1 << 40, applied_request(1 << 40)), Some(0));
+        let fingerprint = applied_request(0).subject;
+        assert_eq!(requests.status(RequestId(0), fingerprint), RequestStatus::New);
+        assert_eq!(requests.status(RequestId(1), fingerprint), RequestStatus::Applied(Outcome::Released(3)));
+    }
+
+    #[test]
+    fn reused_id_with_other_content_is_a_conflict() {
+        let mut requests = RecentRequests::default();
+        requests.insert(1, applied_request(7));
+        let same = requests.status(RequestId(7), Fingerprint::new(RequestKind::Release, &7));
+        assert_eq!(same, RequestStatus::Applied(Outcome::Released(3)));
+        assert_eq!(requests.status(RequestId(7), Fingerprint::new(RequestKind::Release, &8)), RequestStatus::Conflict);
+        assert_eq!(requests.status(RequestId(7), Fingerprint::new(RequestKind::Verify, &7)), RequestStatus::Conflict);
     }
 }

@@ -1,138 +1,143 @@
-//! A version of a bulk registry, held in memory: what answers "does this list hold the number?".
+//! A resident (in-memory) version of an imported list, for membership tests.
+//!
+//! A *block* covers the 10,000 numbers that differ only in their last 4 digits, which are called the *line*.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
 
-use dnc_core::bits::{Bits, CHUNK, ones};
+use dnc_core::bits::{Bits, CHUNK_LEN, ones};
 use dnc_core::block::{Block, BlockId, LINES};
-use dnc_core::command::Seal;
+use dnc_core::command::SealSummary;
 use dnc_core::number::PhoneNumber;
 
 use super::prefetch;
-use super::quotients::{Known, Probe, Quotients};
+use super::quotients::{Probe, ProbeResults, QuotientTable};
 
 type Blocks = HashMap<BlockId, Block, BuildHasherDefault<BlockHasher>>;
 
 /// All non-empty blocks of one version in one shard. Blocks that did not change are shared with other versions.
 #[derive(Default)]
-pub struct Resident {
+pub struct ResidentVersion {
     blocks: Blocks,
-    /// The same blocks in order, for comparing ranges.
-    order: Vec<BlockId>,
-    /// The same numbers once more where they are few in each block: that many fit in memory twice, and are found sooner there.
-    quotients: Option<Quotients>,
-    size: Size,
+    /// The block IDs in ascending order, for range queries.
+    sorted_ids: Vec<BlockId>,
+    /// A faster hash index of the same numbers. It is built only for sparse lists, which fit in memory twice.
+    quotients: Option<QuotientTable>,
+    totals: Totals,
 }
 
-/// Blocks have as many lines on average, at most, where their numbers are also kept as quotients: those take up to 341 bytes a block.
-const SPARSE: u64 = 64;
-/// Bytes.
+/// A list gets a quotient table if it averages at most this many numbers per block. The table then takes up to 341
+/// bytes per block.
+const SPARSE_THRESHOLD: u64 = 64;
+/// In bytes.
 const HALF_CACHE_LINE: usize = 32;
 
-/// Checksum, numbers and bytes, kept with the blocks that they describe.
+/// The checksum and size of a version, updated along with its blocks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Size {
+struct Totals {
     checksum: u64,
     numbers: u64,
     bytes: u64,
 }
 
-// === impl Resident ===
+// === impl ResidentVersion ===
 
-impl Resident {
-    /// Makes a version of its blocks; empty ones are left out.
-    pub fn new(blocks: impl IntoIterator<Item = (BlockId, Block)>) -> Resident {
+impl ResidentVersion {
+    /// Builds a version from its blocks, skipping empty ones.
+    pub fn new(blocks: impl IntoIterator<Item = (BlockId, Block)>) -> ResidentVersion {
         let blocks: HashMap<_, _, _> = blocks.into_iter().filter(|(_, block)| !block.is_empty()).collect();
-        let order = in_order(&blocks);
-        let mut size = Size::default();
-        blocks.iter().for_each(|(id, block)| size.add(*id, block));
-        Resident::assemble(blocks, order, size)
+        let sorted_ids = sort_ids(&blocks);
+        let mut totals = Totals::default();
+        blocks.iter().for_each(|(id, block)| totals.add(*id, block));
+        ResidentVersion::assemble(blocks, sorted_ids, totals)
     }
 
-    /// This version with some blocks changed (an empty one means: gone). Only these are read and summed up; a sparse version's quotients
-    /// are made anew.
-    pub fn with<'a>(&self, changes: impl Iterator<Item = (&'a BlockId, &'a Block)>) -> Resident {
-        let (mut blocks, mut order, mut size) = (self.blocks.clone(), self.order.clone(), self.size);
-        let mut moved = false;
+    /// Returns a copy with `changes` applied, where an empty block is a deletion. Only the changed blocks are read for
+    /// the totals, but a sparse version's quotient table is rebuilt.
+    pub fn with_changes<'a>(&self, changes: impl Iterator<Item = (&'a BlockId, &'a Block)>) -> ResidentVersion {
+        let (mut blocks, mut sorted_ids, mut totals) = (self.blocks.clone(), self.sorted_ids.clone(), self.totals);
+        let mut ids_changed = false;
         for (id, block) in changes {
-            let before = if block.is_empty() { blocks.remove(id) } else { blocks.insert(*id, block.clone()) }
+            let old = if block.is_empty() { blocks.remove(id) } else { blocks.insert(*id, block.clone()) }
                 .unwrap_or_default();
-            moved |= before.is_empty() != block.is_empty();
-            size.remove(*id, &before);
-            size.add(*id, block);
+            ids_changed |= old.is_empty() != block.is_empty();
+            totals.remove(*id, &old);
+            totals.add(*id, block);
         }
-        if moved {
-            order = in_order(&blocks);
+        if ids_changed {
+            sorted_ids = sort_ids(&blocks);
         }
-        Resident::assemble(blocks, order, size)
+        ResidentVersion::assemble(blocks, sorted_ids, totals)
     }
 
-    fn assemble(blocks: Blocks, order: Vec<BlockId>, size: Size) -> Resident {
-        let sparse = size.numbers <= order.len() as u64 * SPARSE;
-        let in_order = order.iter().map(|id| (*id, &blocks[id]));
-        let quotients = if sparse { Quotients::new(size.numbers, in_order) } else { None };
-        Resident { blocks, order, quotients, size }
+    fn assemble(blocks: Blocks, sorted_ids: Vec<BlockId>, totals: Totals) -> ResidentVersion {
+        let sparse = totals.numbers <= sorted_ids.len() as u64 * SPARSE_THRESHOLD;
+        let sorted = sorted_ids.iter().map(|id| (*id, &blocks[id]));
+        let quotients = if sparse { QuotientTable::new(totals.numbers, sorted) } else { None };
+        ResidentVersion { blocks, sorted_ids, quotients, totals }
     }
 
-    /// Room to say where so many numbers are looked for.
-    pub fn room(&self, numbers: usize) -> Vec<Probe> {
-        Vec::with_capacity(if self.quotients.is_some() { numbers } else { 0 })
+    /// Allocates a buffer for the probes of `count` numbers.
+    pub fn probe_buffer(&self, count: usize) -> Vec<Probe> {
+        Vec::with_capacity(if self.quotients.is_some() { count } else { 0 })
     }
 
-    /// Says where these numbers are looked for, and has it brought from memory without waiting for it; nothing where only blocks say it.
+    /// Appends a probe for each number and prefetches its bucket. Does nothing if there is no quotient table.
     #[inline]
-    pub fn seek(&self, numbers: &[PhoneNumber], probes: &mut Vec<Probe>) {
-        self.quotients.iter().for_each(|quotients| quotients.seek(numbers, probes));
+    pub fn prefetch(&self, numbers: &[PhoneNumber], probes: &mut Vec<Probe>) {
+        self.quotients.iter().for_each(|quotients| quotients.prefetch(numbers, probes));
     }
 
-    /// Which of these numbers the list holds.
-    pub fn holding(&self, numbers: &[PhoneNumber]) -> Bits {
-        let mut probes = self.room(numbers.len());
-        self.seek(numbers, &mut probes);
-        self.holding_probed(numbers, &probes)
+    /// Returns one bit per number, which is set if the list contains it.
+    pub fn lookup(&self, numbers: &[PhoneNumber]) -> Bits {
+        let mut probes = self.probe_buffer(numbers.len());
+        self.prefetch(numbers, &mut probes);
+        self.lookup_probed(numbers, &probes)
     }
 
-    /// The same, where [`Resident::seek`] has said where they are looked for.
-    pub fn holding_probed(&self, numbers: &[PhoneNumber], probes: &[Probe]) -> Bits {
+    /// Like [`Self::lookup`], using the probes from [`Self::prefetch`].
+    pub fn lookup_probed(&self, numbers: &[PhoneNumber], probes: &[Probe]) -> Bits {
         let Some(quotients) = &self.quotients else {
-            return Bits::of_chunks(numbers, |chunk| self.look_into_blocks(chunk));
+            return Bits::from_chunks(numbers, |chunk| self.lookup_in_blocks(chunk));
         };
         assert_eq!(probes.len(), numbers.len(), "each number has a probe");
-        let mut probes = probes.chunks(CHUNK);
-        Bits::of_chunks(numbers, |chunk| {
-            let Known { held, unsure } = quotients.look_up(probes.next().unwrap_or_default());
-            ones(unsure).filter(|at| self.holds(chunk[*at])).fold(held, |held, at| held | 1 << at)
+        let mut probes = probes.chunks(CHUNK_LEN);
+        Bits::from_chunks(numbers, |chunk| {
+            let ProbeResults { present, uncertain } = quotients.look_up(probes.next().unwrap_or_default());
+            ones(uncertain)
+                .filter(|index| self.contains(chunk[*index]))
+                .fold(present, |present, index| present | 1 << index)
         })
     }
 
-    /// What its block says of a number.
-    fn holds(&self, number: PhoneNumber) -> bool {
+    /// Looks up a single number in its block.
+    fn contains(&self, number: PhoneNumber) -> bool {
         self.block(number.block()).is_some_and(|block| block.contains(number.line()))
     }
 
-    /// First all blocks are looked for, then all lines are fetched, then read: the memory that one needs is on its way beside that of the
-    /// others. Numbers that come in order share their blocks with those before them.
-    fn look_into_blocks(&self, numbers: &[PhoneNumber]) -> u64 {
-        let mut blocks = [None; CHUNK];
-        let mut before = None;
+    /// Finds all blocks, then prefetches all lines, then reads them, so that the cache misses overlap. Consecutive
+    /// numbers in the same block share one table lookup.
+    fn lookup_in_blocks(&self, numbers: &[PhoneNumber]) -> u64 {
+        let mut blocks = [None; CHUNK_LEN];
+        let mut previous = None;
         for (block, number) in blocks.iter_mut().zip(numbers) {
             let id = number.block();
-            *block = match before {
-                Some((same, block)) if same == id => block,
+            *block = match previous {
+                Some((previous_id, block)) if previous_id == id => block,
                 _ => self.blocks.get(&id),
             };
-            before = Some((id, *block));
+            previous = Some((id, *block));
         }
-        // Numbers in order that all lie in one block need few lines of memory, one after the other.
+        // Sorted numbers within one block touch only a few consecutive cache lines, so they need no prefetch.
         if numbers.first().map(|number| number.block()) != numbers.last().map(|number| number.block()) {
             for (block, number) in blocks.iter().zip(numbers) {
-                block.iter().for_each(|block| fetch(block, number.line()));
+                block.iter().for_each(|block| prefetch_line(block, number.line()));
             }
         }
-        let holds = |(block, number): (&Option<&Block>, &PhoneNumber)| {
+        let is_listed = |(block, number): (&Option<&Block>, &PhoneNumber)| {
             block.is_some_and(|block: &Block| block.contains(number.line()))
         };
-        blocks.iter().zip(numbers).map(holds).rev().fold(0, |bits, holds| bits << 1 | u64::from(holds))
+        blocks.iter().zip(numbers).map(is_listed).rev().fold(0, |bits, is_listed| bits << 1 | u64::from(is_listed))
     }
 
     /// A block, if it is not empty.
@@ -142,53 +147,53 @@ impl Resident {
 
     /// The non-empty blocks of a range, in order.
     pub fn range(&self, first: BlockId, last: BlockId) -> &[BlockId] {
-        let from = self.order.partition_point(|id| *id < first);
-        let to = self.order.partition_point(|id| *id <= last);
-        self.order.get(from..to).unwrap_or(&[])
+        let from = self.sorted_ids.partition_point(|id| *id < first);
+        let to = self.sorted_ids.partition_point(|id| *id <= last);
+        self.sorted_ids.get(from..to).unwrap_or(&[])
     }
 
-    /// What is in it, for comparing replicas.
-    pub fn seal(&self) -> Seal {
-        Seal { checksum: self.size.checksum, numbers: self.size.numbers }
+    /// The checksum and the count of numbers, for comparing replicas.
+    pub fn seal(&self) -> SealSummary {
+        SealSummary { checksum: self.totals.checksum, numbers: self.totals.numbers }
     }
 
-    /// How many blocks it has.
+    /// The number of blocks.
     pub fn len(&self) -> usize {
-        self.order.len()
+        self.sorted_ids.len()
     }
 
-    /// Whether it holds no number.
+    /// Whether the version contains no numbers.
     pub fn is_empty(&self) -> bool {
-        self.order.is_empty()
+        self.sorted_ids.is_empty()
     }
 
-    /// Bytes of its blocks. Quotients are not counted: they are made of these, and nobody sends them.
+    /// The size of the blocks. The quotient table is excluded, because it is derived from them and never transferred.
     pub fn bytes(&self) -> u64 {
-        self.size.bytes
+        self.totals.bytes
     }
 }
 
-/// Has the bytes brought from memory where a line is looked for first, without waiting for them: in a dense block its bit, in a sparse
-/// one the lines around its share of the length.
+/// Prefetches the bytes that a lookup of `line` reads first: its bit in a dense block, or the area around its
+/// interpolated position in a sparse one.
 #[inline]
-fn fetch(block: &Block, line: u16) {
+fn prefetch_line(block: &Block, line: u16) {
     let bytes = block.as_bytes();
-    let at = bytes.len() * usize::from(line) / usize::from(LINES);
-    let around = if block.is_dense() { 0 } else { HALF_CACHE_LINE };
-    prefetch::to_l1(bytes, at.saturating_sub(around));
-    prefetch::to_l1(bytes, at + around);
+    let index = bytes.len() * usize::from(line) / usize::from(LINES);
+    let margin = if block.is_dense() { 0 } else { HALF_CACHE_LINE };
+    prefetch::to_l1(bytes, index.saturating_sub(margin));
+    prefetch::to_l1(bytes, index + margin);
 }
 
-fn in_order(blocks: &Blocks) -> Vec<BlockId> {
-    let mut order: Vec<BlockId> = blocks.keys().copied().collect();
-    order.sort_unstable();
-    order
+fn sort_ids(blocks: &Blocks) -> Vec<BlockId> {
+    let mut sorted_ids: Vec<BlockId> = blocks.keys().copied().collect();
+    sorted_ids.sort_unstable();
+    sorted_ids
 }
 
-// === impl Size ===
+// === impl Totals ===
 
-impl Size {
-    /// An empty block is none, and adds nothing.
+impl Totals {
+    /// An empty block counts as absent.
     fn add(&mut self, id: BlockId, block: &Block) {
         if !block.is_empty() {
             self.checksum = self.checksum.wrapping_add(block.checksum(id));
@@ -197,7 +202,7 @@ impl Size {
         }
     }
 
-    /// Of a block that was added before.
+    /// Subtracts a block that was added earlier.
     fn remove(&mut self, id: BlockId, block: &Block) {
         if !block.is_empty() {
             self.checksum = self.checksum.wrapping_sub(block.checksum(id));
@@ -207,7 +212,8 @@ impl Size {
     }
 }
 
-/// Block ids are consecutive numbers: one multiplication spreads them, and SipHash would cost more than the bit test.
+/// Block IDs are consecutive integers, so one multiplication spreads them well. SipHash would cost more than the bit
+/// test.
 #[derive(Clone, Copy, Default)]
 pub struct BlockHasher(u64);
 
@@ -252,59 +258,62 @@ mod tests {
     }
 
     #[test]
-    fn more_numbers_than_are_looked_at_together_keep_their_places() {
-        let resident = Resident::new((0..10).map(|at| (BlockId(1_201_555 + at), block(&[at as u16, 900]))));
-        let asked: Vec<PhoneNumber> =
-            (0..1_000u64).map(|at| number((1_201_550 + at % 20) * 10_000 + at / 20)).collect();
-        // In order many of one block follow each other, be it there or not; as they are here none do.
-        let mut in_order = asked.clone();
-        in_order.sort_unstable_by_key(|number| number.to_u64());
-        for asked in [asked, in_order] {
-            let held = resident.holding(&asked);
-            assert_eq!(held.len(), asked.len());
-            for (at, number) in asked.iter().enumerate() {
-                assert_eq!(held.get(at), resident.holds(*number), "{at}");
+    fn results_keep_input_order_across_chunks() {
+        let resident =
+            ResidentVersion::new((0..10).map(|index| (BlockId(1_201_555 + index), block(&[index as u16, 900]))));
+        let queried: Vec<PhoneNumber> =
+            (0..1_000u64).map(|index| number((1_201_550 + index % 20) * 10_000 + index / 20)).collect();
+        // Sorted input has runs within the same block, whether or not that block exists. The unsorted input has none.
+        let mut sorted = queried.clone();
+        sorted.sort_unstable_by_key(|number| number.to_u64());
+        for queried in [queried, sorted] {
+            let present = resident.lookup(&queried);
+            assert_eq!(present.len(), queried.len());
+            for (index, number) in queried.iter().enumerate() {
+                assert_eq!(present.get(index), resident.contains(*number), "{index}");
             }
-            assert_eq!(held.ones().count(), 10);
+            assert_eq!(present.ones().count(), 10);
         }
     }
 
     #[test]
-    fn a_sparse_list_answers_as_its_blocks_do_also_after_changes() {
-        let lines = |id: u64, of: u64| (0..of).map(|at| (mix(id << 8 | at) % 10_000) as u16).collect::<Vec<_>>();
-        let before = Resident::new((1_201_200..1_201_700).map(|id| (BlockId(id), block(&lines(id, id % 90)))));
+    fn quotient_table_matches_blocks_before_and_after_changes() {
+        let lines =
+            |id: u64, count: u64| (0..count).map(|index| (mix(id << 8 | index) % 10_000) as u16).collect::<Vec<_>>();
+        let before = ResidentVersion::new((1_201_200..1_201_700).map(|id| (BlockId(id), block(&lines(id, id % 90)))));
         let changes: Vec<_> = (1_201_000..1_201_300).map(|id| (BlockId(id), block(&lines(id + 1, id % 70)))).collect();
-        let after = before.with(changes.iter().map(|(id, block)| (id, block)));
+        let after = before.with_changes(changes.iter().map(|(id, block)| (id, block)));
         for resident in [before, after] {
             assert!(resident.quotients.is_some());
             let listed = resident
-                .order
+                .sorted_ids
                 .iter()
                 .flat_map(|id| resident.blocks[id].iter().map(|line| id.0 * 10_000 + u64::from(line)));
-            let asked: Vec<PhoneNumber> = listed.flat_map(|listed| [listed, listed + 1]).map(number).collect();
-            let held = resident.holding(&asked);
-            let wrong = (0..asked.len()).filter(|at| held.get(*at) != resident.holds(asked[*at]));
-            assert_eq!(wrong.count(), 0);
-            assert!(held.ones().count() as u64 >= resident.seal().numbers);
+            let queried: Vec<PhoneNumber> = listed.flat_map(|listed| [listed, listed + 1]).map(number).collect();
+            let present = resident.lookup(&queried);
+            let mismatches =
+                (0..queried.len()).filter(|index| present.get(*index) != resident.contains(queried[*index]));
+            assert_eq!(mismatches.count(), 0);
+            assert!(present.ones().count() as u64 >= resident.seal().numbers);
         }
     }
 
     #[test]
-    fn changes_make_another_version_and_leave_this_one() {
-        let before = Resident::new([
+    fn with_changes_leaves_original_unchanged() {
+        let before = ResidentVersion::new([
             (BlockId(1_201_555), block(&[100, 101])),
             (BlockId(1_201_556), block(&[7])),
             (BlockId(1_201_557), block(&[])),
         ]);
         let changes = [(BlockId(1_201_556), block(&[])), (BlockId(1_201_558), block(&[9]))];
-        let after = before.with(changes.iter().map(|(id, block)| (id, block)));
-        let asked = [12_015_560_007, 12_015_560_008, 12_015_580_009, 12_015_550_101].map(number);
-        assert_eq!(before.holding(&asked).ones().collect::<Vec<_>>(), [0, 3]);
-        assert_eq!(after.holding(&asked).ones().collect::<Vec<_>>(), [2, 3]);
+        let after = before.with_changes(changes.iter().map(|(id, block)| (id, block)));
+        let queried = [12_015_560_007, 12_015_560_008, 12_015_580_009, 12_015_550_101].map(number);
+        assert_eq!(before.lookup(&queried).ones().collect::<Vec<_>>(), [0, 3]);
+        assert_eq!(after.lookup(&queried).ones().collect::<Vec<_>>(), [2, 3]);
         assert_eq!(after.range(BlockId(1_201_556), BlockId(1_201_999)), [BlockId(1_201_558)]);
         assert_eq!(after.seal().numbers, 3);
         assert_ne!(after.seal(), before.seal());
-        let same = Resident::new([(BlockId(1_201_558), block(&[9])), (BlockId(1_201_555), block(&[101, 100]))]);
+        let same = ResidentVersion::new([(BlockId(1_201_558), block(&[9])), (BlockId(1_201_555), block(&[101, 100]))]);
         assert_eq!(same.seal(), after.seal());
     }
 
@@ -312,7 +321,7 @@ mod tests {
 
     fn blocks(model: &Model) -> Vec<(BlockId, Block)> {
         let lines = |lines: &BTreeSet<u16>| lines.iter().copied().collect::<Vec<u16>>();
-        model.iter().map(|(id, of)| (BlockId(*id), block(&lines(of)))).collect()
+        model.iter().map(|(id, block_lines)| (BlockId(*id), block(&lines(block_lines)))).collect()
     }
 
     fn model() -> impl Strategy<Value = Model> {
@@ -321,18 +330,18 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_version_made_by_changes_is_the_one_that_is_made_of_all_its_blocks(
+        fn incremental_build_equals_full_build(
             first in model(), changes in proptest::collection::vec(model(), 0..5),
         ) {
             let mut content = first;
-            let mut made = Resident::new(blocks(&content));
+            let mut incremental = ResidentVersion::new(blocks(&content));
             for changed in changes {
-                made = made.with(blocks(&changed).iter().map(|(id, block)| (id, block)));
+                incremental = incremental.with_changes(blocks(&changed).iter().map(|(id, block)| (id, block)));
                 content.extend(changed);
-                let expected = Resident::new(blocks(&content));
-                prop_assert_eq!(made.size, expected.size);
-                prop_assert_eq!(&made.order, &expected.order);
-                prop_assert_eq!(&made.blocks, &expected.blocks);
+                let expected = ResidentVersion::new(blocks(&content));
+                prop_assert_eq!(incremental.totals, expected.totals);
+                prop_assert_eq!(&incremental.sorted_ids, &expected.sorted_ids);
+                prop_assert_eq!(&incremental.blocks, &expected.blocks);
             }
         }
     }

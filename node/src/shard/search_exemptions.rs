@@ -1,5 +1,5 @@
-//! Exemptions of a tenant, a page at a time. There is no index over them but the order of their numbers: whoever asks for
-//! one source or ground has the others passed over.
+//! Paginated searches for a tenant's exemptions. They are ordered only by number, so filtering by source or basis scans
+//! and skips the others.
 
 use std::ops::ControlFlow;
 use std::time::Instant;
@@ -7,59 +7,59 @@ use std::time::Instant;
 use dnc_consensus::Keyspace;
 use dnc_core::codec;
 use dnc_core::exemption::Exemption;
-use dnc_core::query::{ExemptionSearch, FoundExemption, MAX_PAGE, ShardAnswer};
+use dnc_core::query::{ExemptionEntry, ExemptionSearch, MAX_PAGE_SIZE, QueryResponse};
 
-use super::query::{MAX_BYTES, MAX_LOOKED};
-use super::records::{Kept, source_of};
+use super::query::{MAX_RESPONSE_BYTES, MAX_SCANNED};
+use super::records::{StoredExemption, exemption_source};
 use super::{ShardError, keys, scan_from};
 
-/// A page of what is asked for, until the deadline.
-pub fn page(state: &Keyspace, search: &ExemptionSearch, deadline: Instant) -> Result<ShardAnswer, ShardError> {
-    let limit = search.limit.clamp(1, MAX_PAGE) as usize;
+/// Returns one page of results. Fails if nothing is found before `deadline`.
+pub fn page(state: &Keyspace, search: &ExemptionSearch, deadline: Instant) -> Result<QueryResponse, ShardError> {
+    let limit = search.limit.clamp(1, MAX_PAGE_SIZE) as usize;
     let prefix = keys::index(keys::EXEMPTION, search.tenant, None);
     let mut start = keys::exemptions_from(search.tenant, search.first);
     if let Some(after) = &search.after {
-        // The next one at the earliest.
+        // The smallest key after `after`.
         start = start.max([prefix.as_slice(), after, &[0]].concat());
     }
     let (mut found, mut more) = (Vec::new(), false);
-    let (mut looked, mut bytes) = (0, 0);
+    let (mut scanned, mut bytes) = (0, 0);
     scan_from(state, &prefix, &start, |key, value| {
         let number = keys::parse_exemption(key)?;
         if number.to_u64() > search.last {
             return Ok(ControlFlow::Break(()));
         }
-        looked += 1;
-        if looked % MAX_LOOKED == 0 {
+        scanned += 1;
+        if scanned % MAX_SCANNED == 0 {
             if !found.is_empty() {
                 more = true;
                 return Ok(ControlFlow::Break(()));
             }
             if Instant::now() >= deadline {
-                return Err(ShardError::TooLong(looked));
+                return Err(ShardError::ScanTimeout(scanned));
             }
         }
-        let (exemption, removal): Kept = codec::open(value)?;
-        if removal.is_some() != search.ended || !is_asked(search, &exemption)? {
+        let (exemption, removal): StoredExemption = codec::decode_stored(value)?;
+        if removal.is_some() != search.ended || !matches_filters(search, &exemption)? {
             return Ok(ControlFlow::Continue(()));
         }
-        if found.len() == limit || bytes >= MAX_BYTES {
+        if found.len() == limit || bytes >= MAX_RESPONSE_BYTES {
             more = true;
             return Ok(ControlFlow::Break(()));
         }
         bytes += value.len();
-        found.push(FoundExemption { place: key[prefix.len()..].to_vec(), number, exemption, removal });
+        found.push(ExemptionEntry { sort_key: key[prefix.len()..].to_vec(), number, exemption, removal });
         Ok(ControlFlow::Continue(()))
     })?;
-    Ok(ShardAnswer::FoundExemptions { found, more })
+    Ok(QueryResponse::FoundExemptions { found, more })
 }
 
-fn is_asked(search: &ExemptionSearch, exemption: &Exemption) -> Result<bool, ShardError> {
-    if search.ground.is_some_and(|ground| ground != exemption.ground) {
+fn matches_filters(search: &ExemptionSearch, exemption: &Exemption) -> Result<bool, ShardError> {
+    if search.ground.is_some_and(|basis| basis != exemption.basis) {
         return Ok(false);
     }
     Ok(match &search.source {
-        Some(source) => source_of(exemption)? == *source,
+        Some(source) => exemption_source(exemption)? == *source,
         None => true,
     })
 }

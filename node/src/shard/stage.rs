@@ -1,63 +1,64 @@
-//! Comparing what a load brings with the parent version: which blocks to write, and what changed. Pure.
+//! Compares imported list data with the parent version, to find the blocks to write and to count the changes. No I/O.
+//!
+//! A *block* covers 10,000 consecutive numbers, and a *run* is the full content of a range of blocks.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_core::block::{Block, BlockId};
-use dnc_core::command::{Changed, Edit, Run, ShardRefusal};
+use dnc_core::command::{BlockEdit, BlockRun, DiffCounts, ShardRejection};
 use dnc_core::ids::ShardId;
 
-use super::resident::Resident;
+use super::resident::ResidentVersion;
 
-/// Blocks by their id; an empty one means: gone.
+/// Blocks by ID. An empty block is a deletion.
 pub type Blocks = BTreeMap<BlockId, Block>;
 
-/// Where a run, or edits, leave a version with another content than its parent has.
+/// How the blocks touched by a run or by edits compare with the parent version.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Difference {
-    /// Blocks that differ from the parent's, with their new content; an empty one means: gone.
-    pub differs: Vec<(BlockId, Block)>,
-    /// Blocks that are as the parent has them.
-    pub same: Vec<BlockId>,
+    /// The new content of the blocks that differ from the parent's. An empty block is a deletion.
+    pub changed: Vec<(BlockId, Block)>,
+    /// The blocks that equal the parent's.
+    pub unchanged: Vec<BlockId>,
 }
 
 // === impl Difference ===
 
 impl Difference {
-    /// Notes a block's content, and says what changed of it.
-    fn record(&mut self, id: BlockId, old: &Block, new: Block) -> Changed {
+    /// Records a block's new content, and counts the added, dropped and unchanged numbers.
+    fn record(&mut self, id: BlockId, old: &Block, new: Block) -> DiffCounts {
         let diff = new.diff(old);
         if *old == new {
-            self.same.push(id);
+            self.unchanged.push(id);
         } else {
-            self.differs.push((id, new));
+            self.changed.push((id, new));
         }
-        Changed { added: diff.added.into(), dropped: diff.dropped.into(), unchanged: diff.unchanged.into() }
+        DiffCounts { added: diff.added.into(), dropped: diff.dropped.into(), unchanged: diff.unchanged.into() }
     }
 }
 
-/// Refuses a run that does not keep its word: blocks in order, within the range, of this shard, and none of them empty.
-pub fn check(run: &Run, shard: ShardId, shards: u32) -> Result<(), ShardRefusal> {
+/// Rejects a run unless its blocks are sorted, within its range, owned by this shard, and non-empty.
+pub fn check_run(run: &BlockRun, shard: ShardId, shard_count: u32) -> Result<(), ShardRejection> {
     let in_order = run.blocks.windows(2).all(|pair| pair[0].0 < pair[1].0);
-    let fits = run
-        .blocks
-        .iter()
-        .all(|(id, block)| (run.first..=run.last).contains(id) && id.shard(shards) == shard.0 && !block.is_empty());
-    if in_order && fits && run.first <= run.last { Ok(()) } else { Err(ShardRefusal::BadRun) }
+    let is_valid = run.blocks.iter().all(|(id, block)| {
+        (run.first..=run.last).contains(id) && id.shard(shard_count) == shard.0 && !block.is_empty()
+    });
+    if in_order && is_valid && run.first <= run.last { Ok(()) } else { Err(ShardRejection::BadRun) }
 }
 
-/// Refuses edits that do not keep their word: blocks in order, of this shard, and no number both in and out.
-pub fn check_edits(edits: &[Edit], shard: ShardId, shards: u32) -> Result<(), ShardRefusal> {
+/// Rejects edits unless their blocks are sorted and owned by this shard, and no number is both added and dropped.
+pub fn check_edits(edits: &[BlockEdit], shard: ShardId, shard_count: u32) -> Result<(), ShardRejection> {
     let in_order = edits.windows(2).all(|pair| pair[0].block < pair[1].block);
-    let fits = edits.iter().all(|edit| edit.block.shard(shards) == shard.0 && edit.add.diff(&edit.drop).unchanged == 0);
-    if in_order && fits { Ok(()) } else { Err(ShardRefusal::BadRun) }
+    let is_valid =
+        edits.iter().all(|edit| edit.block.shard(shard_count) == shard.0 && edit.add.diff(&edit.drop).unchanged == 0);
+    if in_order && is_valid { Ok(()) } else { Err(ShardRejection::BadRun) }
 }
 
-/// Compares a run, which is the complete content of its range, with the parent version's content of
-/// that range. What was staged of the range before is replaced.
-pub fn compare(run: Run, parent: &Resident, staged: &Blocks) -> (Difference, Changed) {
+/// Compares a run with the same range of the parent version. The run replaces anything staged earlier in that range.
+pub fn compare(run: BlockRun, parent: &ResidentVersion, staged: &Blocks) -> (Difference, DiffCounts) {
     let empty = Block::default();
     let mut difference = Difference::default();
-    let mut changed = Changed::default();
+    let mut changed = DiffCounts::default();
     let mut record = |id, new| changed += difference.record(id, parent.block(id).unwrap_or(&empty), new);
     let stored: BTreeSet<BlockId> = parent
         .range(run.first, run.last)
@@ -65,33 +66,33 @@ pub fn compare(run: Run, parent: &Resident, staged: &Blocks) -> (Difference, Cha
         .chain(staged.range(run.first..=run.last).map(|(id, _)| id))
         .copied()
         .collect();
-    let mut before = stored.into_iter().peekable();
+    let mut existing = stored.into_iter().peekable();
     for (id, new) in run.blocks {
-        while let Some(gone) = before.next_if(|old| *old < id) {
-            record(gone, empty.clone());
+        while let Some(deleted) = existing.next_if(|old| *old < id) {
+            record(deleted, empty.clone());
         }
-        before.next_if_eq(&id);
+        existing.next_if_eq(&id);
         record(id, new);
     }
-    before.for_each(|gone| record(gone, empty.clone()));
+    existing.for_each(|deleted| record(deleted, empty.clone()));
     (difference, changed)
 }
 
-/// Applies edits to what the version has of their blocks: what was staged, or what the parent has. Counted, for each edit
-/// in their order, is against the parent, so that the same edits once more count the same.
-pub fn amend(edits: &[Edit], parent: &Resident, staged: &Blocks) -> (Difference, Vec<Changed>) {
+/// Applies each edit to its staged block, or else to the parent's. Returns counts for each edit in order. They are
+/// relative to the parent, so a retry returns the same counts.
+pub fn amend(edits: &[BlockEdit], parent: &ResidentVersion, staged: &Blocks) -> (Difference, Vec<DiffCounts>) {
     let empty = Block::default();
     let mut difference = Difference::default();
-    let mut each = Vec::with_capacity(edits.len());
+    let mut counts = Vec::with_capacity(edits.len());
     for edit in edits {
         let old = parent.block(edit.block).unwrap_or(&empty);
         let current = staged.get(&edit.block).unwrap_or(old);
         // A restore adds every block to an empty version, which needs no bitmap pass.
         let is_new = current.is_empty() && edit.drop.is_empty();
         let edited = if is_new { edit.add.clone() } else { current.edited(&edit.add, &edit.drop) };
-        each.push(difference.record(edit.block, old, edited));
+        counts.push(difference.record(edit.block, old, edited));
     }
-    (difference, each)
+    (difference, counts)
 }
 
 #[cfg(test)]
@@ -126,54 +127,54 @@ mod tests {
     proptest! {
         #[test]
         fn a_run_replaces_its_range_and_counts_what_changed(
-            parent in model(), before in model(), loaded in model(), first in 0u64..12, span in 0u64..12,
+            parent in model(), before in model(), imported in model(), first in 0u64..12, span in 0u64..12,
         ) {
             let last = first + span;
             let within = |id: &u64| (first..=last).contains(id);
-            let run = Run {
+            let run = BlockRun {
                 first: BlockId(first),
                 last: BlockId(last),
-                blocks: blocks(&loaded).into_iter().filter(|(id, _)| within(&id.0)).collect(),
+                blocks: blocks(&imported).into_iter().filter(|(id, _)| within(&id.0)).collect(),
             };
-            let resident = Resident::new(blocks(&parent));
+            let resident = ResidentVersion::new(blocks(&parent));
             // An earlier attempt had staged something else.
             let mut staged: Blocks = before.iter().map(|(id, lines)| (BlockId(*id), block(lines))).collect();
-            let (difference, changed_here) = compare(run, &resident, &staged);
-            take(&mut staged, &difference);
-            let result = resident.with(staged.iter());
+            let (difference, actual_counts) = compare(run, &resident, &staged);
+            apply_difference(&mut staged, &difference);
+            let result = resident.with_changes(staged.iter());
 
             let mut expected = parent.clone();
             expected.extend(before.clone());
             expected.retain(|id, _| !within(id));
-            expected.extend(loaded.iter().filter(|(id, _)| within(id)).map(|(i, l)| (*i, l.clone())));
-            prop_assert_eq!(result.seal(), Resident::new(blocks(&expected)).seal());
+            expected.extend(imported.iter().filter(|(id, _)| within(id)).map(|(i, l)| (*i, l.clone())));
+            prop_assert_eq!(result.seal(), ResidentVersion::new(blocks(&expected)).seal());
 
-            let only = |m: &Model| -> BTreeSet<(u64, u16)> {
+            let numbers_in = |m: &Model| -> BTreeSet<(u64, u16)> {
                 numbers(m).into_iter().filter(|(id, _)| within(id)).collect()
             };
-            prop_assert_eq!(changed_here, changed(&only(&parent), &only(&loaded)));
+            prop_assert_eq!(actual_counts, count_changes(&numbers_in(&parent), &numbers_in(&imported)));
         }
 
         #[test]
-        fn edits_change_what_they_name_and_count_against_the_parent(
+        fn edits_are_applied_and_counted_against_parent(
             parent in model(), before in model(), adds in model(), drops in model(),
         ) {
-            let resident = Resident::new(blocks(&parent));
+            let resident = ResidentVersion::new(blocks(&parent));
             let mut staged: Blocks = before.iter().map(|(id, lines)| (BlockId(*id), block(lines))).collect();
             let ids: BTreeSet<u64> = adds.keys().chain(drops.keys()).copied().collect();
             let lines = |model: &Model, id: &u64| model.get(id).cloned().unwrap_or_default();
-            let edits: Vec<Edit> = ids
+            let edits: Vec<BlockEdit> = ids
                 .iter()
                 .map(|id| {
                     let add = &lines(&adds, id) - &lines(&drops, id);
-                    Edit { block: BlockId(*id), add: block(&add), drop: block(&lines(&drops, id)) }
+                    BlockEdit { block: BlockId(*id), add: block(&add), drop: block(&lines(&drops, id)) }
                 })
                 .collect();
             prop_assert_eq!(check_edits(&edits, ShardId(0), 1), Ok(()));
-            let (difference, each) = amend(&edits, &resident, &staged);
-            take(&mut staged, &difference);
-            let again = amend(&edits, &resident, &staged);
-            prop_assert_eq!(&again, &(difference, each.clone()));
+            let (difference, counts) = amend(&edits, &resident, &staged);
+            apply_difference(&mut staged, &difference);
+            let retry = amend(&edits, &resident, &staged);
+            prop_assert_eq!(&retry, &(difference, counts.clone()));
 
             let mut expected = parent.clone();
             expected.extend(before.clone());
@@ -181,24 +182,24 @@ mod tests {
                 let edited = &(&lines(&expected, id) | &lines(&adds, id)) - &lines(&drops, id);
                 expected.insert(*id, edited);
             }
-            let result = resident.with(staged.iter());
-            prop_assert_eq!(result.seal(), Resident::new(blocks(&expected)).seal());
-            let only = |m: &Model, of: u64| -> BTreeSet<(u64, u16)> {
-                numbers(m).into_iter().filter(|(id, _)| *id == of).collect()
+            let result = resident.with_changes(staged.iter());
+            prop_assert_eq!(result.seal(), ResidentVersion::new(blocks(&expected)).seal());
+            let numbers_in = |m: &Model, block_id: u64| -> BTreeSet<(u64, u16)> {
+                numbers(m).into_iter().filter(|(id, _)| *id == block_id).collect()
             };
-            let of_each: Vec<Changed> = ids.iter().map(|id| changed(&only(&parent, *id), &only(&expected, *id))).collect();
-            prop_assert_eq!(each, of_each);
+            let expected_counts: Vec<DiffCounts> = ids.iter().map(|id| count_changes(&numbers_in(&parent, *id), &numbers_in(&expected, *id))).collect();
+            prop_assert_eq!(counts, expected_counts);
         }
     }
 
-    /// Stages what a difference says.
-    fn take(staged: &mut Blocks, difference: &Difference) {
-        staged.extend(difference.differs.iter().cloned());
-        difference.same.iter().for_each(|id| drop(staged.remove(id)));
+    /// Applies `difference` to the staged blocks.
+    fn apply_difference(staged: &mut Blocks, difference: &Difference) {
+        staged.extend(difference.changed.iter().cloned());
+        difference.unchanged.iter().for_each(|id| drop(staged.remove(id)));
     }
 
-    fn changed(old: &BTreeSet<(u64, u16)>, new: &BTreeSet<(u64, u16)>) -> Changed {
-        Changed {
+    fn count_changes(old: &BTreeSet<(u64, u16)>, new: &BTreeSet<(u64, u16)>) -> DiffCounts {
+        DiffCounts {
             added: new.difference(old).count() as u64,
             dropped: old.difference(new).count() as u64,
             unchanged: new.intersection(old).count() as u64,
@@ -206,43 +207,43 @@ mod tests {
     }
 
     #[test]
-    fn edits_that_break_their_word_are_refused() {
-        let mine = (0u64..).map(BlockId).filter(|id| id.shard(4) == 2);
-        let ids: Vec<BlockId> = mine.take(2).collect();
+    fn invalid_edits_are_rejected() {
+        let owned_ids = (0u64..).map(BlockId).filter(|id| id.shard(4) == 2);
+        let ids: Vec<BlockId> = owned_ids.take(2).collect();
         let (one, both) = (block(&BTreeSet::from([1])), block(&BTreeSet::from([1, 2])));
-        let edit = |block, add: &Block, drop: &Block| Edit { block, add: add.clone(), drop: drop.clone() };
+        let edit = |block, add: &Block, drop: &Block| BlockEdit { block, add: add.clone(), drop: drop.clone() };
         let none = Block::default();
         let ok = [edit(ids[0], &one, &none), edit(ids[1], &none, &both)];
         assert_eq!(check_edits(&ok, ShardId(2), 4), Ok(()));
-        assert_eq!(check_edits(&ok, ShardId(1), 4), Err(ShardRefusal::BadRun));
+        assert_eq!(check_edits(&ok, ShardId(1), 4), Err(ShardRejection::BadRun));
         let bad = [
             vec![edit(ids[1], &one, &none), edit(ids[0], &one, &none)],
             vec![edit(ids[0], &one, &none), edit(ids[0], &one, &none)],
             vec![edit(ids[0], &one, &both)],
         ];
         for edits in bad {
-            assert_eq!(check_edits(&edits, ShardId(2), 4), Err(ShardRefusal::BadRun));
+            assert_eq!(check_edits(&edits, ShardId(2), 4), Err(ShardRejection::BadRun));
         }
     }
 
     #[test]
-    fn a_run_that_breaks_its_word_is_refused() {
+    fn invalid_run_is_rejected() {
         let lines = BTreeSet::from([1u16]);
-        let mine = (0u64..).map(BlockId).filter(|id| id.shard(4) == 2);
-        let ids: Vec<BlockId> = mine.take(3).collect();
-        let run = |blocks: Vec<(BlockId, Block)>| Run { first: ids[0], last: ids[1], blocks };
+        let owned_ids = (0u64..).map(BlockId).filter(|id| id.shard(4) == 2);
+        let ids: Vec<BlockId> = owned_ids.take(3).collect();
+        let run = |blocks: Vec<(BlockId, Block)>| BlockRun { first: ids[0], last: ids[1], blocks };
         let ok = run(vec![(ids[0], block(&lines)), (ids[1], block(&lines))]);
-        assert_eq!(check(&ok, ShardId(2), 4), Ok(()));
+        assert_eq!(check_run(&ok, ShardId(2), 4), Ok(()));
         let bad = [
             run(vec![(ids[1], block(&lines)), (ids[0], block(&lines))]),
             run(vec![(ids[0], block(&lines)), (ids[0], block(&lines))]),
             run(vec![(ids[2], block(&lines))]),
             run(vec![(ids[0], Block::default())]),
-            Run { first: BlockId(5), last: BlockId(4), blocks: vec![] },
+            BlockRun { first: BlockId(5), last: BlockId(4), blocks: vec![] },
         ];
         for run in bad {
-            assert_eq!(check(&run, ShardId(2), 4), Err(ShardRefusal::BadRun));
+            assert_eq!(check_run(&run, ShardId(2), 4), Err(ShardRejection::BadRun));
         }
-        assert_eq!(check(&ok, ShardId(1), 4), Err(ShardRefusal::BadRun));
+        assert_eq!(check_run(&ok, ShardId(1), 4), Err(ShardRejection::BadRun));
     }
 }

@@ -1,101 +1,106 @@
-//! How much a replica holds, and whether it holds what others do.
+//! Size statistics of a replica, and a checksum for comparing replicas.
 
 use std::ops::ControlFlow;
 use std::sync::atomic::Ordering;
 
-use super::apply::unsettled;
-use super::bloom::Fill;
-use super::keys::{self, LiveKey};
+use super::apply::first_unreconciled;
+use super::bloom::FilterStats;
+use super::keys::{self, EntryKey};
 use super::{Shard, ShardError, scan_from, scan_uncached, tables};
 
-/// How much a replica holds.
+/// Size and Bloom filter statistics of a replica.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Size {
-    /// Suppressions that stand.
+pub struct ReplicaStats {
+    /// Active suppressions.
     pub suppressions: u64,
-    /// Exemptions that stand.
+    /// Active exemptions.
     pub exemptions: u64,
-    /// Resident blocks; those that versions share count for each.
+    /// List blocks in memory. A shared block counts once per version.
     pub resident_blocks: u64,
-    /// Their bytes.
+    /// The size of those blocks.
     pub resident_bytes: u64,
-    /// Numbers in resident versions.
+    /// Numbers in the list versions that are in memory.
     pub resident_numbers: u64,
-    /// How full the bloom filter is.
-    pub filter: Fill,
-    /// Numbers that checks asked for and the filter ruled out.
+    /// The load of the Bloom filter.
+    pub filter: FilterStats,
+    /// Checked numbers that the filter ruled out.
     pub filter_misses: u64,
-    /// Those that it let through.
+    /// Checked numbers that passed the filter.
     pub filter_hits: u64,
-    /// Those of these that had no record.
+    /// Numbers that passed the filter but had no record (false positives).
     pub filter_false_hits: u64,
 }
 
-/// What the live index holds.
+/// The size of the in-memory index of active entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Warmed {
-    /// Suppressions.
+pub struct IndexStats {
+    /// Active suppressions.
     pub suppressions: u64,
-    /// Exemptions.
+    /// Active exemptions.
     pub exemptions: u64,
-    /// Bytes of their entries.
+    /// The size of the entries in bytes.
     pub bytes: u64,
 }
 
 // === impl Shard ===
 
 impl Shard {
-    /// How much this replica holds.
-    pub fn size(&self) -> Size {
+    /// Returns the replica's current statistics.
+    pub fn stats(&self) -> ReplicaStats {
         let (resident_blocks, resident_bytes, resident_numbers) = self.versions.size();
-        let Warmed { suppressions, exemptions, .. } = self.warm().unwrap_or_default();
-        Size {
+        let IndexStats { suppressions, exemptions, .. } = self.index_stats().unwrap_or_default();
+        ReplicaStats {
             suppressions,
             exemptions,
             resident_blocks,
             resident_bytes,
             resident_numbers,
-            filter: self.loaded.load().as_ref().map_or_else(Fill::default, |loaded| loaded.standing.fill()),
-            filter_misses: self.filtered.misses.load(Ordering::Relaxed),
-            filter_hits: self.filtered.hits.load(Ordering::Relaxed),
-            filter_false_hits: self.filtered.false_hits.load(Ordering::Relaxed),
+            filter: self
+                .loaded
+                .load()
+                .as_ref()
+                .map_or_else(FilterStats::default, |loaded| loaded.active_filter.stats()),
+            filter_misses: self.filter_counters.misses.load(Ordering::Relaxed),
+            filter_hits: self.filter_counters.hits.load(Ordering::Relaxed),
+            filter_false_hits: self.filter_counters.false_hits.load(Ordering::Relaxed),
         }
     }
 
-    /// When the first suppression or exemption ends by itself, milliseconds since 1970. At once, while there are
-    /// exemptions that an opt-out may have ended.
-    pub fn due_ms(&self) -> Result<Option<u64>, ShardError> {
+    /// When the next sweep is due, in Unix milliseconds: the earliest expiry of a suppression or exemption. A sweep is
+    /// due immediately while some exemptions have not been reconciled with opt-outs.
+    pub fn next_sweep_ms(&self) -> Result<Option<u64>, ShardError> {
         let loaded = self.loaded()?;
-        if unsettled(&loaded.state)?.is_some() {
+        if first_unreconciled(&loaded.state)?.is_some() {
             return Ok(Some(1));
         }
         let mut due = None;
-        scan_from(&loaded.state, &[keys::DUE], &[keys::DUE], |key, _| {
-            due = Some(LiveKey::parse_due(key)?.0);
+        scan_from(&loaded.state, &[keys::BY_EXPIRY], &[keys::BY_EXPIRY], |key, _| {
+            due = Some(EntryKey::parse_expiry_key(key)?.0);
             Ok(ControlFlow::Break(()))
         })?;
         Ok(due)
     }
 
-    /// What is in memory for checks besides resident versions: all that they read, from the replica's start on.
-    pub fn warm(&self) -> Result<Warmed, ShardError> {
+    /// Returns the size of the index of active entries. It is fully loaded at startup, and is all that checks read
+    /// besides the in-memory lists.
+    pub fn index_stats(&self) -> Result<IndexStats, ShardError> {
         let loaded = self.loaded()?;
         let index = loaded.index.read();
-        Ok(Warmed { suppressions: index.suppressions(), exemptions: index.exemptions(), bytes: index.bytes() })
+        Ok(IndexStats { suppressions: index.suppressions(), exemptions: index.exemptions(), bytes: index.bytes() })
     }
 
-    /// Checksum over everything that the log decides: equal on replicas that applied the same entries, also where one applied
-    /// them with an earlier release. Blocks.
+    /// A checksum of the replicated state. It is equal on replicas that applied the same entries, even with different
+    /// releases. Blocks on disk I/O.
     pub fn checksum(&self) -> Result<u64, ShardError> {
         let mut sum = 0u64;
         scan_uncached(&self.loaded()?.state, b"", |key, value| {
-            if key.first() == Some(&keys::RETIRED) {
+            if key.first() == Some(&keys::LEGACY) {
                 return Ok(());
             }
             let mut hash = xxhash_rust::xxh3::Xxh3::new();
             hash.update(&(key.len() as u64).to_le_bytes());
             hash.update(key);
-            hash.update(&tables::as_written_today(key, value)?);
+            hash.update(&tables::normalize_value(key, value)?);
             sum = sum.wrapping_add(hash.digest());
             Ok(())
         })?;

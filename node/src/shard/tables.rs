@@ -1,46 +1,46 @@
-//! Whole tables and versions, a page at a time: for backups. A page begins where the one before ended, and is bounded.
+//! Paginated export of whole tables and list versions, for backups.
 
 use std::borrow::Cow;
 use std::ops::ControlFlow;
 
 use dnc_consensus::{Keyspace, ReadView};
 use dnc_core::block::BlockId;
-use dnc_core::codec::{self, Stored};
+use dnc_core::codec::{self, StoredType};
 use dnc_core::counts::Counts;
 use dnc_core::ids::VersionId;
-use dnc_core::query::{MAX_PAGE, ShardAnswer};
+use dnc_core::query::{MAX_PAGE_SIZE, QueryResponse};
 use dnc_core::record::{Record, Table};
 use dnc_core::suppression::Suppression;
 use serde::Serialize;
 
-use super::keys::EntryName;
-use super::records::{EntryValue, Kept, Trace, entry};
-use super::requests::Answered;
-use super::versions::Mark;
-use super::{Each, Resident, ShardError, caught, keys};
+use super::keys::SuppressionKey;
+use super::records::{EntryValue, RemovedSuppression, StoredExemption, decode_suppression};
+use super::requests::AppliedRequest;
+use super::versions::VersionMeta;
+use super::{ResidentVersion, ShardError, Visitor, keys, try_scan};
 
-/// Bytes of records, or of blocks, after which a page ends.
-const MAX_BYTES: usize = 1 << 20;
+/// A page ends once its records or blocks reach this size.
+const MAX_PAGE_BYTES: usize = 1 << 20;
 
-/// The entries of a table behind the one that this key names.
-pub fn page(state: &Keyspace, table: Table, after: Option<&[u8]>) -> Result<ShardAnswer, ShardError> {
+/// Returns the records of `table` that follow the key `after`.
+pub fn page(state: &Keyspace, table: Table, after: Option<&[u8]>) -> Result<QueryResponse, ShardError> {
     let prefix = keys::table(table);
     let start = match after {
         None => prefix.to_vec(),
         Some(after) if after.starts_with(&prefix) => [after, &[0]].concat(),
-        Some(_) => return Err(ShardError::BadPlace),
+        Some(_) => return Err(ShardError::InvalidPosition),
     };
     let (mut records, mut bytes) = (Vec::new(), 0);
     let (mut last, mut next) = (None, None);
-    // An entry and its bundle are read as they are at one moment.
+    // Read each entry and its bundle's shared record from one snapshot.
     let view = state.read_view();
-    let read = |each: Each<'_>| view.scan_from(&prefix, &start, each);
-    caught(read, |key, value| {
-        if records.len() >= MAX_PAGE as usize || bytes >= MAX_BYTES {
+    let read = |visit: Visitor<'_>| view.scan_from(&prefix, &start, visit);
+    try_scan(read, |key, value| {
+        if records.len() >= MAX_PAGE_SIZE as usize || bytes >= MAX_PAGE_BYTES {
             next = last.take();
             return Ok(ControlFlow::Break(()));
         }
-        let record = record(&view, table, key, value)?;
+        let record = decode_record(&view, table, key, value)?;
         bytes += match &record {
             Record::Suppression { suppression, removal: None, .. } => suppression.size(),
             _ => value.len(),
@@ -49,65 +49,67 @@ pub fn page(state: &Keyspace, table: Table, after: Option<&[u8]>) -> Result<Shar
         records.push(record);
         Ok(ControlFlow::Continue(()))
     })?;
-    Ok(ShardAnswer::Table { records, next })
+    Ok(QueryResponse::Table { records, next })
 }
 
-/// The entry that a key and value of a table mean.
-pub fn record(view: &ReadView<'_>, table: Table, key: &[u8], value: &[u8]) -> Result<Record, ShardError> {
+/// Decodes a key-value pair of `table`.
+pub fn decode_record(view: &ReadView<'_>, table: Table, key: &[u8], value: &[u8]) -> Result<Record, ShardError> {
     Ok(match table {
         Table::Standing => {
-            let (EntryName { number, registry, .. }, suppression) = entry(key, value, |key| view.get(key))?;
+            let (SuppressionKey { number, registry, .. }, suppression) =
+                decode_suppression(key, value, |key| view.get(key))?;
             Record::Suppression { number, registry, suppression, removal: None }
         }
         Table::Removed => {
-            let EntryName { number, registry, .. } = EntryName::parse_whole(key)?;
-            let (suppression, removal): Trace = codec::open(value)?;
+            let SuppressionKey { number, registry, .. } = SuppressionKey::parse_record_key(key)?;
+            let (suppression, removal): RemovedSuppression = codec::decode_stored(value)?;
             Record::Suppression { number, registry, suppression, removal: Some(removal) }
         }
         Table::Exemptions => {
-            let (exemption, removal): Kept = codec::open(value)?;
+            let (exemption, removal): StoredExemption = codec::decode_stored(value)?;
             Record::Exemption { number: keys::parse_exemption(key)?, exemption, removal }
         }
         Table::Counts => {
             let (day, tenant) = keys::parse_counts(key)?;
-            Record::Counts { tenant, day, counts: Box::new(codec::open(value)?) }
+            Record::Counts { tenant, day, counts: Box::new(codec::decode_stored(value)?) }
         }
     })
 }
 
-/// A value as this release would write it: replicas that applied an entry in different releases hold the same.
-pub fn as_written_today<'v>(key: &[u8], value: &'v [u8]) -> Result<Cow<'v, [u8]>, ShardError> {
-    fn again<T: Stored + Serialize>(value: &[u8]) -> Result<Cow<'_, [u8]>, ShardError> {
-        Ok(Cow::Owned(codec::encode(&codec::open::<T>(value)?)))
+/// Re-encodes a value in the current format, so that it compares equal across replicas that wrote it with different
+/// releases.
+pub fn normalize_value<'v>(key: &[u8], value: &'v [u8]) -> Result<Cow<'v, [u8]>, ShardError> {
+    fn reencode<T: StoredType + Serialize>(value: &[u8]) -> Result<Cow<'_, [u8]>, ShardError> {
+        Ok(Cow::Owned(codec::encode(&codec::decode_stored::<T>(value)?)))
     }
     match key.first() {
-        Some(&keys::ENTRY) => again::<EntryValue>(value),
-        Some(&keys::TRACE) => again::<Trace>(value),
-        Some(&keys::EXEMPTION) => again::<Kept>(value),
-        Some(&(keys::LIVE | keys::BARRIER)) => again::<u64>(value),
-        Some(&keys::COUNTS) => again::<Counts>(value),
-        Some(&keys::VERSION) => again::<Mark>(value),
-        Some(&keys::FLOOR) => again::<VersionId>(value),
-        Some(&keys::REQUEST) => again::<Answered>(value),
-        Some(&keys::COMMON) => again::<Suppression>(value),
-        // Blocks and the members of bundles have encodings of their own, and indexes no values.
+        Some(&keys::ACTIVE) => reencode::<EntryValue>(value),
+        Some(&keys::REMOVED) => reencode::<RemovedSuppression>(value),
+        Some(&keys::EXEMPTION) => reencode::<StoredExemption>(value),
+        Some(&(keys::ACTIVE_COUNT | keys::BARRIER)) => reencode::<u64>(value),
+        Some(&keys::COUNTS) => reencode::<Counts>(value),
+        Some(&keys::VERSION) => reencode::<VersionMeta>(value),
+        Some(&keys::VERSION_FLOOR) => reencode::<VersionId>(value),
+        Some(&keys::REQUEST) => reencode::<AppliedRequest>(value),
+        Some(&keys::BUNDLE_SHARED) => reencode::<Suppression>(value),
+        // Blocks and bundle member lists have their own encodings, and index keys have no values.
         _ => Ok(Cow::Borrowed(value)),
     }
 }
 
-/// The blocks of a version from this one on.
-pub fn blocks(version: &Resident, from: BlockId) -> ShardAnswer {
+/// Returns a page of a version's blocks, starting at `from`.
+pub fn blocks(version: &ResidentVersion, from: BlockId) -> QueryResponse {
     let (mut blocks, mut bytes, mut next) = (Vec::new(), 0, None);
     for id in version.range(from, BlockId(u64::MAX)) {
         let Some(block) = version.block(*id) else {
             continue;
         };
-        if bytes >= MAX_BYTES {
+        if bytes >= MAX_PAGE_BYTES {
             next = Some(*id);
             break;
         }
         bytes += block.as_bytes().len();
         blocks.push((*id, block.clone()));
     }
-    ShardAnswer::Blocks { blocks, next }
+    QueryResponse::Blocks { blocks, next }
 }

@@ -1,6 +1,6 @@
-//! A replica that is its group's only voter: a whole log and state, without a network.
+//! A test fixture for a single-voter replica, with a real log and store but no peers.
 
-// Tests and benches each use a part.
+// Tests and benchmarks each use only part of this module.
 #![allow(dead_code)]
 
 use std::collections::BTreeSet;
@@ -10,64 +10,64 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use dnc_consensus::{
-    ClusterId, Group, GroupId, Host, HostError, HostOptions, Machine, NodeId, Peers, Store, StoreOptions,
+    ClusterId, Group, GroupId, Host, HostError, HostOptions, NodeId, Peers, StateMachine, Store, StoreOptions,
 };
 use dnc_core::codec;
 use dnc_core::command::{ShardCommand, ShardReply};
 use dnc_core::ids::ShardId;
-use dnc_core::query::{ShardAnswer, ShardQuery};
-use dnc_node::shard::{Found, Shard};
+use dnc_core::query::{QueryResponse, ShardQuery};
+use dnc_node::shard::{LookupResult, Shard};
 use tokio::task::JoinHandle;
 
-pub const LIMIT: Duration = Duration::from_secs(20);
+pub const TIMEOUT: Duration = Duration::from_secs(20);
 
-struct Nobody;
+struct NoPeers;
 
-impl Peers for Nobody {
+impl Peers for NoPeers {
     fn address(&self, _: NodeId) -> Option<String> {
         None
     }
 }
 
-/// How many of the numbers of a question the lists of the view hold, counted for each list.
-pub fn listed(found: &Found) -> usize {
-    found.bulk.as_ref().expect("resident").iter().map(|listed| listed.numbers.ones().count()).sum()
+/// Counts the list hits in a lookup result. A number counts once per list that contains it.
+pub fn count_list_hits(result: &LookupResult) -> usize {
+    result.lists.as_ref().expect("resident").iter().map(|hits| hits.numbers.ones().count()).sum()
 }
 
 /// One replica that is its group's only voter.
-pub struct Lone {
+pub struct TestReplica {
     host: Host,
     pub group: Group,
     pub shard: Arc<Shard>,
-    serving: JoinHandle<()>,
+    server: JoinHandle<()>,
 }
 
-impl Lone {
-    /// Of the only shard.
-    pub async fn start(folder: &Path) -> Lone {
+impl TestReplica {
+    /// Starts the replica of a single-shard cluster.
+    pub async fn start(dir: &Path) -> TestReplica {
         let shard = Shard::new(ShardId(0), 1);
-        Lone::start_with(folder, shard.clone(), shard).await
+        TestReplica::start_with(dir, shard.clone(), shard).await
     }
 
-    /// With a machine around the replica.
-    pub async fn start_with(folder: &Path, shard: Arc<Shard>, machine: Arc<dyn Machine>) -> Lone {
-        let store = Store::open(folder, StoreOptions::default()).expect("store");
-        // It has no others to wait for.
+    /// Starts a replica with `machine` as the state machine, which may wrap `shard`.
+    pub async fn start_with(dir: &Path, shard: Arc<Shard>, machine: Arc<dyn StateMachine>) -> TestReplica {
+        let store = Store::open(dir, StoreOptions::default()).expect("store");
+        // Short timeouts are safe without peers.
         let options = HostOptions {
             heartbeat_ms: 20,
             election_ms_min: 60,
             election_ms_max: 120,
-            owed_ms: 120,
+            min_follower_lease_ms: 120,
             lease_ms: 120,
             ..HostOptions::default()
         };
-        let host = Host::new(store, ClusterId(7), 1, Arc::new(Nobody), options).expect("host");
+        let host = Host::new(store, ClusterId(7), 1, Arc::new(NoPeers), options).expect("host");
         let listener = TcpListener::bind("127.0.0.1:0").expect("port");
-        let serving = tokio::spawn({
+        let server = tokio::spawn({
             let host = host.clone();
             async move {
                 match host.serve(listener).await {
-                    // One that is stopped at once never came to serve.
+                    // A host that is stopped immediately may never start serving.
                     Ok(()) | Err(HostError::Stopped) => {}
                     Err(error) => panic!("serve: {error}"),
                 }
@@ -75,37 +75,37 @@ impl Lone {
         });
         let group = host.start_group(GroupId(1), machine).await.expect("group");
         group.initialize(BTreeSet::from([1])).await.expect("initialize");
-        until("it leads", || group.is_leader()).await;
-        group.linearize(LIMIT).await.expect("linearize");
-        Lone { host, group, shard, serving }
+        wait_until("the replica leads", || group.is_leader()).await;
+        group.linearize(TIMEOUT).await.expect("linearize");
+        TestReplica { host, group, shard, server }
     }
 
-    /// Ends it; the store is free once this returns.
+    /// Shuts down the replica. The store can be reopened once this returns.
     pub async fn stop(self) {
-        self.host.shutdown(LIMIT).await;
-        self.serving.await.expect("it served until it was to stop");
+        self.host.shutdown(TIMEOUT).await;
+        self.server.await.expect("the server should run until shutdown");
     }
 
     pub async fn write(&self, command: ShardCommand) -> ShardReply {
-        let (_, reply) = self.group.write(codec::encode(&command), LIMIT).await.expect("write");
+        let (_, reply) = self.group.write(codec::encode(&command), TIMEOUT).await.expect("write");
         codec::decode(&reply).expect("reply")
     }
 
-    pub fn ask(&self, query: &ShardQuery) -> ShardAnswer {
-        self.shard.query(query, Instant::now() + LIMIT).expect("answers")
+    pub fn query(&self, query: &ShardQuery) -> QueryResponse {
+        self.shard.query(query, Instant::now() + TIMEOUT).expect("query")
     }
 
-    /// Loads the state anew, as after a snapshot.
+    /// Reloads the state, as after installing a snapshot.
     pub fn reload(&self) {
         self.shard.load(&self.group.keyspace()).expect("loads");
     }
 }
 
-/// Waits until something is so.
-pub async fn until(what: &str, is_so: impl Fn() -> bool) {
-    let deadline = Instant::now() + LIMIT;
-    while !is_so() {
-        assert!(Instant::now() < deadline, "waited in vain until {what}");
+/// Polls `condition` until it is true. Panics after `TIMEOUT`.
+pub async fn wait_until(description: &str, condition: impl Fn() -> bool) {
+    let deadline = Instant::now() + TIMEOUT;
+    while !condition() {
+        assert!(Instant::now() < deadline, "timed out waiting until {description}");
         tokio::time::sleep(Duration::from_millis(2)).await;
     }
 }

@@ -1,21 +1,20 @@
-//! A replica of one shard, with its log and its state on disk, against a plain model of what it should
-//! be; and where its tasks meet.
+//! Integration tests of one shard replica with an on-disk log and state, including model-based and concurrency tests.
 
 mod bundles;
 #[path = "../common/mod.rs"]
 mod common;
-mod customers;
-mod erasing;
+mod erasure;
+mod exemption_imports;
 mod feed;
+mod fixtures;
 mod journal;
-mod listing;
-mod making;
+mod list_lookups;
 mod model;
 mod opt_outs;
 mod pruning;
 mod races;
 mod random;
-mod refusals;
+mod rejections;
 mod restarts;
 mod restoring;
 mod searches;

@@ -1,10 +1,10 @@
-//! What a shard should be: plain maps, without indexes, pages or memory to keep in step.
+//! A reference model of a shard, made of plain maps without indexes, pagination or caches.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dnc_core::command::{Addition, Changed, Edit, Run, ShardCommand, ShardRefusal, ShardReply};
+use dnc_core::command::{Addition, BlockEdit, BlockRun, DiffCounts, ShardCommand, ShardRejection, ShardReply};
 use dnc_core::counts::Counts;
-use dnc_core::exemption::{Exemption, Ground};
+use dnc_core::exemption::{Basis, Exemption};
 use dnc_core::ids::{RegistryId, RequestId, TenantId, VersionId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::{Origin, Removal, Suppression, latest_day};
@@ -12,17 +12,17 @@ use dnc_proto::internal::{ExemptionDetails, SuppressionDetails};
 use jiff::civil::Date;
 use prost::Message;
 
-/// Number, registry, tenant and id of a suppression.
-pub type Name = (PhoneNumber, RegistryId, TenantId, RequestId);
+/// The number, registry, tenant and ID of a suppression.
+pub type SuppressionKey = (PhoneNumber, RegistryId, TenantId, RequestId);
 
 #[derive(Clone, Default)]
 pub struct Model {
-    pub live: BTreeMap<Name, Suppression>,
-    pub traces: BTreeMap<Name, (Suppression, Removal)>,
+    pub active: BTreeMap<SuppressionKey, Suppression>,
+    pub removed: BTreeMap<SuppressionKey, (Suppression, Removal)>,
     pub exemptions: BTreeMap<(PhoneNumber, TenantId, RequestId), (Exemption, Option<Removal>)>,
     pub counts: BTreeMap<(Date, TenantId), Counts>,
     pub versions: BTreeMap<VersionId, Version>,
-    /// What each request was about, and its answer.
+    /// The content fingerprint and reply of each applied request.
     requests: BTreeMap<RequestId, (String, ShardReply)>,
 }
 
@@ -43,8 +43,8 @@ pub enum State {
 // === impl Model ===
 
 impl Model {
-    /// What a command should be answered; it is carried out. Prunes and seals, which answer more than a model without
-    /// blocks can know, are not for this.
+    /// Applies a command and returns the expected reply. `Prune` and `Seal` are not supported, because their replies
+    /// depend on blocks, which the model does not have.
     pub fn apply(&mut self, command: &ShardCommand) -> ShardReply {
         self.try_apply(command).unwrap_or_else(ShardReply::Refused)
     }
@@ -54,151 +54,156 @@ impl Model {
         sealed.map(|(id, _)| *id).collect()
     }
 
-    fn try_apply(&mut self, command: &ShardCommand) -> Result<ShardReply, ShardRefusal> {
+    fn try_apply(&mut self, command: &ShardCommand) -> Result<ShardReply, ShardRejection> {
         match command {
             ShardCommand::Suppress(addition) => {
-                let name = name(addition);
-                let about = format!("suppress {:?}", (name.0.to_u64(), name.1, name.2));
-                self.known(name.3, &about)?;
-                self.list(addition)?;
-                let exemptions_ended = self.ended_by(name);
-                self.remember(name.3, about, ShardReply::Suppressed { id: name.3, exemptions_ended })
+                let key = suppression_key(addition);
+                let fingerprint = format!("suppress {:?}", (key.0.to_u64(), key.1, key.2));
+                self.previous_reply(key.3, &fingerprint)?;
+                self.add_suppression(addition)?;
+                let exemptions_ended = self.count_ended_by(key);
+                self.record_request(key.3, fingerprint, ShardReply::Suppressed { id: key.3, exemptions_ended })
             }
             ShardCommand::SuppressMany { request, additions } => {
                 if additions.is_empty() {
-                    return Err(ShardRefusal::BadBatch(500));
+                    return Err(ShardRejection::BadBatch(500));
                 }
-                let names: Vec<Name> = additions.iter().map(name).collect();
-                let ids: BTreeSet<RequestId> = names.iter().map(|name| name.3).collect();
-                if ids.len() < names.len() {
-                    return Err(ShardRefusal::RequestReused);
+                let keys: Vec<SuppressionKey> = additions.iter().map(suppression_key).collect();
+                let ids: BTreeSet<RequestId> = keys.iter().map(|key| key.3).collect();
+                if ids.len() < keys.len() {
+                    return Err(ShardRejection::RequestReused);
                 }
-                let about =
-                    format!("many {:?}", names.iter().map(|n| (n.0.to_u64(), n.1, n.2, n.3)).collect::<Vec<_>>());
-                let before = self.known(*request, &about)?;
+                let fingerprint =
+                    format!("many {:?}", keys.iter().map(|n| (n.0.to_u64(), n.1, n.2, n.3)).collect::<Vec<_>>());
+                let previous = self.previous_reply(*request, &fingerprint)?;
                 let mut next = self.clone();
                 let mut added = 0;
                 for addition in additions {
-                    let name = name(addition);
-                    if name.3 != *request {
-                        self.known(name.3, &format!("suppress {:?}", (name.0.to_u64(), name.1, name.2)))?;
+                    let key = suppression_key(addition);
+                    if key.3 != *request {
+                        self.previous_reply(key.3, &format!("suppress {:?}", (key.0.to_u64(), key.1, key.2)))?;
                     }
-                    added += u64::from(next.list(addition)?);
+                    added += u64::from(next.add_suppression(addition)?);
                 }
                 *self = next;
-                let mut exemptions_ended: Vec<_> = names.iter().map(|name| (name.3, self.ended_by(*name))).collect();
+                let mut exemptions_ended: Vec<_> = keys.iter().map(|key| (key.3, self.count_ended_by(*key))).collect();
                 exemptions_ended.retain(|(_, ended)| *ended > 0);
-                match before {
+                match previous {
                     Some(reply) => Ok(reply),
-                    None => self.remember(*request, about, ShardReply::SuppressedMany { added, exemptions_ended }),
+                    None => self.record_request(
+                        *request,
+                        fingerprint,
+                        ShardReply::SuppressedMany { added, exemptions_ended },
+                    ),
                 }
             }
-            ShardCommand::Release { request, number, registry, tenant, entries, removal } => {
-                let about = format!("release {:?}", (number.to_u64(), registry, tenant));
-                if let Some(reply) = self.known(*request, &about)? {
+            ShardCommand::Unsuppress { request, number, registry, tenant, entries, removal } => {
+                let fingerprint = format!("release {:?}", (number.to_u64(), registry, tenant));
+                if let Some(reply) = self.previous_reply(*request, &fingerprint)? {
                     return Ok(reply);
                 }
                 let mut removed = 0;
                 for id in entries.iter().collect::<BTreeSet<_>>() {
                     removed += u64::from(self.remove((*number, *registry, *tenant, *id), removal));
                 }
-                self.remember(*request, about, ShardReply::Released { removed })
+                self.record_request(*request, fingerprint, ShardReply::Unsuppressed { removed })
             }
             ShardCommand::Verify { request, number, registry, tenant, verified_ms } => {
-                let about = format!("verify {:?}", (number.to_u64(), registry, tenant));
-                if let Some(reply) = self.known(*request, &about)? {
+                let fingerprint = format!("verify {:?}", (number.to_u64(), registry, tenant));
+                if let Some(reply) = self.previous_reply(*request, &fingerprint)? {
                     return Ok(reply);
                 }
                 let mut entries = 0;
                 for (_, suppression) in
-                    self.live.iter_mut().filter(|(n, _)| (n.0, n.1, n.2) == (*number, *registry, *tenant))
+                    self.active.iter_mut().filter(|(n, _)| (n.0, n.1, n.2) == (*number, *registry, *tenant))
                 {
                     suppression.verified_ms = suppression.verified_ms.max(*verified_ms);
                     entries += 1;
                 }
-                self.remember(*request, about, ShardReply::Verified { entries })
+                self.record_request(*request, fingerprint, ShardReply::Verified { entries })
             }
             ShardCommand::Grant { number, exemption, force } => {
-                let about = format!("grant {:?}", (number.to_u64(), exemption.tenant));
-                self.known(exemption.id, &about)?;
-                let name = (*number, exemption.tenant, exemption.id);
-                match self.exemptions.get(&name) {
-                    Some((_, Some(_))) => return Err(ShardRefusal::Ended),
+                let fingerprint = format!("grant {:?}", (number.to_u64(), exemption.tenant));
+                self.previous_reply(exemption.id, &fingerprint)?;
+                let key = (*number, exemption.tenant, exemption.id);
+                match self.exemptions.get(&key) {
+                    Some((_, Some(_))) => return Err(ShardRejection::EntryRemoved),
                     Some((_, None)) => {}
                     None => {
-                        let opted_out = self.opt_outs(*number, exemption.tenant).max();
+                        let opted_out = self.opt_out_dates(*number, exemption.tenant).max();
                         if let Some(day) = opted_out.filter(|day| !force && exemption.since <= *day) {
-                            return Err(ShardRefusal::OptedOut(day));
+                            return Err(ShardRejection::OptedOut(day));
                         }
-                        let revoked = self.revoked_on(*number, exemption.tenant);
+                        let revoked = self.last_revocation_date(*number, exemption.tenant);
                         if let Some(day) = revoked.filter(|day| !force && exemption.since <= *day) {
-                            return Err(ShardRefusal::Revoked(day));
+                            return Err(ShardRejection::Revoked(day));
                         }
-                        self.exemptions.insert(name, (exemption.clone(), None));
+                        self.exemptions.insert(key, (exemption.clone(), None));
                     }
                 }
-                self.remember(exemption.id, about, ShardReply::Granted { id: exemption.id })
+                self.record_request(exemption.id, fingerprint, ShardReply::Granted { id: exemption.id })
             }
             ShardCommand::Revoke { request, number, tenant, exemptions, removal } => {
-                let about = format!("revoke {:?}", (number.to_u64(), tenant));
-                if let Some(reply) = self.known(*request, &about)? {
+                let fingerprint = format!("revoke {:?}", (number.to_u64(), tenant));
+                if let Some(reply) = self.previous_reply(*request, &fingerprint)? {
                     return Ok(reply);
                 }
                 let mut removed = 0;
-                for (name, (_, ended)) in &mut self.exemptions {
-                    let is_named = exemptions.is_empty() || exemptions.contains(&name.2);
-                    if (name.0, name.1) == (*number, *tenant) && is_named && ended.is_none() {
+                for (key, (_, ended)) in &mut self.exemptions {
+                    let is_targeted = exemptions.is_empty() || exemptions.contains(&key.2);
+                    if (key.0, key.1) == (*number, *tenant) && is_targeted && ended.is_none() {
                         *ended = Some(removal.clone());
                         removed += 1;
                     }
                 }
                 let day = latest_day(removal.removed_ms);
-                if removed == 0 && self.revoked_on(*number, *tenant).is_none_or(|known| known < day) {
+                if removed == 0 && self.last_revocation_date(*number, *tenant).is_none_or(|last_day| last_day < day) {
                     let notes = "no exemption, but a revocation while none stood".into();
-                    let nothing = Exemption {
+                    let placeholder = Exemption {
                         id: *request,
                         tenant: *tenant,
-                        ground: Ground::Consent,
+                        basis: Basis::Consent,
                         since: day,
                         expires_ms: None,
                         granted_ms: removal.removed_ms,
                         details: ExemptionDetails { notes, ..ExemptionDetails::default() }.encode_to_vec(),
                     };
-                    self.exemptions.insert((*number, *tenant, *request), (nothing, Some(removal.clone())));
+                    self.exemptions.insert((*number, *tenant, *request), (placeholder, Some(removal.clone())));
                 }
-                self.remember(*request, about, ShardReply::Revoked { removed })
+                self.record_request(*request, fingerprint, ShardReply::Revoked { removed })
             }
             ShardCommand::Sweep { now_ms, limit } => Ok(self.sweep(*now_ms, *limit as usize)),
             ShardCommand::Count { request, tenant, day, counts } => {
-                let about = format!("count {tenant} {day} {counts:?}");
-                if let Some(reply) = self.known(*request, &about)? {
+                let fingerprint = format!("count {tenant} {day} {counts:?}");
+                if let Some(reply) = self.previous_reply(*request, &fingerprint)? {
                     return Ok(reply);
                 }
                 self.counts.entry((*day, *tenant)).or_default().add(counts);
-                self.remember(*request, about, ShardReply::Done)
+                self.record_request(*request, fingerprint, ShardReply::Done)
             }
             ShardCommand::Stage { version, ancestry, run, .. } => {
                 let within = |number: &PhoneNumber| (run.first..=run.last).contains(&number.block());
-                let (old, new) = self.change(*version, ancestry, |content| {
+                let (old, new) = self.update_staged(*version, ancestry, |content| {
                     content.retain(|number| !within(number));
                     content.extend(numbers_of(run));
                 })?;
-                Ok(ShardReply::Staged(changed(&old, &new, within)))
+                Ok(ShardReply::Staged(count_changes(&old, &new, within)))
             }
             ShardCommand::Amend { version, ancestry, edits, .. } => {
-                let all = |content: &mut _| edits.iter().for_each(|edit| amend(content, edit));
-                let (old, new) = self.change(*version, ancestry, all)?;
-                let each = edits.iter().map(|edit| changed(&old, &new, |number| number.block() == edit.block));
-                Ok(ShardReply::Amended(each.collect()))
+                let apply_edits = |content: &mut _| edits.iter().for_each(|edit| amend(content, edit));
+                let (old, new) = self.update_staged(*version, ancestry, apply_edits)?;
+                let counts = edits.iter().map(|edit| count_changes(&old, &new, |number| number.block() == edit.block));
+                Ok(ShardReply::Amended(counts.collect()))
             }
             ShardCommand::Drop { version, .. } => {
-                let making = |other: &Version| other.state == State::Staging && other.ancestry.first() == Some(version);
+                let is_staging_child =
+                    |other: &Version| other.state == State::Staging && other.ancestry.first() == Some(version);
                 let state = self.versions.get(version).map(|version| version.state);
-                if state == Some(State::Sealed) && self.versions.values().any(making) {
-                    return Err(ShardRefusal::Kept);
+                if state == Some(State::Sealed) && self.versions.values().any(is_staging_child) {
+                    return Err(ShardRejection::VersionInUse);
                 }
-                let gone = Version { ancestry: vec![], content: BTreeSet::new(), state: State::Dropped };
-                self.versions.insert(*version, gone);
+                let dropped = Version { ancestry: vec![], content: BTreeSet::new(), state: State::Dropped };
+                self.versions.insert(*version, dropped);
                 Ok(ShardReply::Done)
             }
             ShardCommand::GrantMany { .. }
@@ -215,41 +220,46 @@ impl Model {
             | ShardCommand::Trim { .. }
             | ShardCommand::SetCell(..)
             | ShardCommand::Publish(_)
-            | ShardCommand::Erase { .. } => panic!("not for the model"),
+            | ShardCommand::Erase { .. } => panic!("the model does not support this command"),
         }
     }
 
-    /// The reply to a request that was carried out before.
-    fn known(&self, request: RequestId, about: &str) -> Result<Option<ShardReply>, ShardRefusal> {
+    /// The reply to a request that was already applied.
+    fn previous_reply(&self, request: RequestId, fingerprint: &str) -> Result<Option<ShardReply>, ShardRejection> {
         match self.requests.get(&request) {
             None => Ok(None),
-            Some((known, reply)) if known == about => Ok(Some(reply.clone())),
-            Some(_) => Err(ShardRefusal::RequestReused),
+            Some((stored, reply)) if stored == fingerprint => Ok(Some(reply.clone())),
+            Some(_) => Err(ShardRejection::RequestReused),
         }
     }
 
-    fn remember(&mut self, request: RequestId, about: String, reply: ShardReply) -> Result<ShardReply, ShardRefusal> {
-        self.requests.insert(request, (about, reply.clone()));
+    fn record_request(
+        &mut self,
+        request: RequestId,
+        fingerprint: String,
+        reply: ShardReply,
+    ) -> Result<ShardReply, ShardRejection> {
+        self.requests.insert(request, (fingerprint, reply.clone()));
         Ok(reply)
     }
 
-    /// Whether it was new.
-    fn list(&mut self, addition: &Addition) -> Result<bool, ShardRefusal> {
-        let name = name(addition);
-        if self.traces.contains_key(&name) {
-            return Err(ShardRefusal::Ended);
+    /// Adds a suppression, and returns whether it was new.
+    fn add_suppression(&mut self, addition: &Addition) -> Result<bool, ShardRejection> {
+        let key = suppression_key(addition);
+        if self.removed.contains_key(&key) {
+            return Err(ShardRejection::EntryRemoved);
         }
-        let new = !self.live.contains_key(&name);
+        let new = !self.active.contains_key(&key);
         let suppression = &addition.suppression;
-        self.live.entry(name).or_insert_with(|| suppression.clone());
+        self.active.entry(key).or_insert_with(|| suppression.clone());
         if new && suppression.origin == Origin::Consumer {
-            let said = SuppressionDetails::decode(suppression.details.as_slice()).expect("details");
+            let details = SuppressionDetails::decode(suppression.details.as_slice()).expect("details");
             for ((number, tenant, _), (exemption, ended)) in &mut self.exemptions {
-                if (*number, *tenant) == (name.0, name.2) && ended.is_none() {
+                if (*number, *tenant) == (key.0, key.2) && ended.is_none() {
                     *ended = Some(Removal {
-                        request: Some(name.3),
+                        request: Some(key.3),
                         reason: "the person asked not to be called".into(),
-                        removed_by: said.added_by.clone(),
+                        removed_by: details.added_by.clone(),
                         removed_ms: suppression.added_ms.max(exemption.granted_ms),
                     });
                 }
@@ -259,49 +269,50 @@ impl Model {
     }
 
     /// How many exemptions an opt-out ended.
-    fn ended_by(&self, name: Name) -> u64 {
-        let of_number = self.exemptions.iter().filter(|(of, _)| (of.0, of.1) == (name.0, name.2));
-        let by = |ended: &Option<Removal>| ended.as_ref().is_some_and(|ended| ended.request == Some(name.3));
-        of_number.filter(|(_, (_, ended))| by(ended)).count() as u64
+    fn count_ended_by(&self, key: SuppressionKey) -> u64 {
+        let matching = self.exemptions.iter().filter(|(other, _)| (other.0, other.1) == (key.0, key.2));
+        let is_caused = |ended: &Option<Removal>| ended.as_ref().is_some_and(|ended| ended.request == Some(key.3));
+        matching.filter(|(_, (_, ended))| is_caused(ended)).count() as u64
     }
 
-    /// The days of a number's opt-outs, whether they stand or not.
-    fn opt_outs(&self, number: PhoneNumber, tenant: TenantId) -> impl Iterator<Item = Date> {
-        let all = self.live.iter().chain(self.traces.iter().map(|(name, (removed, _))| (name, removed)));
-        let own = all.filter(move |(name, _)| (name.0, name.2) == (number, tenant));
-        own.filter(|(_, one)| one.origin == Origin::Consumer).map(|(_, one)| one.day())
+    /// The dates of a number's opt-outs, whether active or removed.
+    fn opt_out_dates(&self, number: PhoneNumber, tenant: TenantId) -> impl Iterator<Item = Date> {
+        let all = self.active.iter().chain(self.removed.iter().map(|(key, (removed, _))| (key, removed)));
+        let matching = all.filter(move |(key, _)| (key.0, key.2) == (number, tenant));
+        matching.filter(|(_, entry)| entry.origin == Origin::Consumer).map(|(_, entry)| entry.day())
     }
 
     /// The last day on which exemptions were revoked, other than by an opt-out.
-    fn revoked_on(&self, number: PhoneNumber, tenant: TenantId) -> Option<Date> {
-        let all = self.live.iter().chain(self.traces.iter().map(|(name, (removed, _))| (name, removed)));
+    fn last_revocation_date(&self, number: PhoneNumber, tenant: TenantId) -> Option<Date> {
+        let all = self.active.iter().chain(self.removed.iter().map(|(key, (removed, _))| (key, removed)));
         let opt_outs: Vec<RequestId> = all
-            .filter(|(name, one)| (name.0, name.2) == (number, tenant) && one.origin == Origin::Consumer)
-            .map(|(name, _)| name.3)
+            .filter(|(key, entry)| (key.0, key.2) == (number, tenant) && entry.origin == Origin::Consumer)
+            .map(|(key, _)| key.3)
             .collect();
-        let of_number = self.exemptions.iter().filter(|(name, _)| (name.0, name.1) == (number, tenant));
-        let removals = of_number.filter_map(|(_, (_, removal))| removal.as_ref());
+        let matching = self.exemptions.iter().filter(|(key, _)| (key.0, key.1) == (number, tenant));
+        let removals = matching.filter_map(|(_, (_, removal))| removal.as_ref());
         removals
-            .filter(|one| one.request.is_some_and(|id| !opt_outs.contains(&id)))
-            .filter_map(Removal::day_by_hand)
+            .filter(|entry| entry.request.is_some_and(|id| !opt_outs.contains(&id)))
+            .filter_map(Removal::manual_removal_day)
             .max()
     }
 
-    fn remove(&mut self, name: Name, removal: &Removal) -> bool {
-        let Some(suppression) = self.live.remove(&name) else { return false };
-        self.traces.insert(name, (suppression, removal.clone()));
+    fn remove(&mut self, key: SuppressionKey, removal: &Removal) -> bool {
+        let Some(suppression) = self.active.remove(&key) else { return false };
+        self.removed.insert(key, (suppression, removal.clone()));
         true
     }
 
     fn sweep(&mut self, now_ms: u64, limit: usize) -> ShardReply {
-        // Suppressions before exemptions where time and number are the same.
-        let suppressions = self.live.iter().map(|(name, s)| (s.expires_ms, name.0, 0, name.1.0, name.2, name.3));
+        // For the same time and number, suppressions sort before exemptions.
+        let suppressions = self.active.iter().map(|(key, s)| (s.expires_ms, key.0, 0, key.1.0, key.2, key.3));
         let exemptions = self
             .exemptions
             .iter()
             .filter(|(_, (_, ended))| ended.is_none())
-            .map(|(name, (e, _))| (e.expires_ms, name.0, 1, 0, name.1, name.2));
-        let mut due: Vec<_> = suppressions.chain(exemptions).filter(|d| d.0.is_some_and(|end| end <= now_ms)).collect();
+            .map(|(key, (e, _))| (e.expires_ms, key.0, 1, 0, key.1, key.2));
+        let mut due: Vec<_> =
+            suppressions.chain(exemptions).filter(|d| d.0.is_some_and(|expires_ms| expires_ms <= now_ms)).collect();
         due.sort();
         let more = due.len() > limit;
         due.truncate(limit);
@@ -317,55 +328,59 @@ impl Model {
         ShardReply::Swept { ended: due.len() as u64, more }
     }
 
-    /// What the parent holds, and what the version holds after the change.
-    fn change(
+    /// Applies `change` to a staged version. Returns the parent's content and the version's new content.
+    fn update_staged(
         &mut self,
         version: VersionId,
         ancestry: &[VersionId],
         change: impl FnOnce(&mut BTreeSet<PhoneNumber>),
-    ) -> Result<(BTreeSet<PhoneNumber>, BTreeSet<PhoneNumber>), ShardRefusal> {
+    ) -> Result<(BTreeSet<PhoneNumber>, BTreeSet<PhoneNumber>), ShardRejection> {
         let parent = match ancestry.first() {
             Some(parent) => match self.versions.get(parent) {
                 Some(parent) if parent.state == State::Sealed => parent.content.clone(),
                 _ if self.versions.contains_key(&version) => BTreeSet::new(),
-                _ => return Err(ShardRefusal::NoParent),
+                _ => return Err(ShardRejection::NoParent),
             },
             None => BTreeSet::new(),
         };
-        let known = self.versions.entry(version).or_insert_with(|| Version {
+        let staged = self.versions.entry(version).or_insert_with(|| Version {
             ancestry: ancestry.to_vec(),
             content: parent.clone(),
             state: State::Staging,
         });
-        match known.state {
-            State::Dropped => return Err(ShardRefusal::Dropped),
-            _ if known.ancestry != ancestry => return Err(ShardRefusal::OtherAncestry),
-            State::Sealed => return Err(ShardRefusal::Sealed),
+        match staged.state {
+            State::Dropped => return Err(ShardRejection::Dropped),
+            _ if staged.ancestry != ancestry => return Err(ShardRejection::OtherAncestry),
+            State::Sealed => return Err(ShardRejection::Sealed),
             State::Staging => {}
         }
-        change(&mut known.content);
-        Ok((parent, known.content.clone()))
+        change(&mut staged.content);
+        Ok((parent, staged.content.clone()))
     }
 }
 
-/// What changed within this.
-fn changed(old: &BTreeSet<PhoneNumber>, new: &BTreeSet<PhoneNumber>, within: impl Fn(&PhoneNumber) -> bool) -> Changed {
-    Changed {
+/// Counts the changes among the numbers selected by `within`.
+fn count_changes(
+    old: &BTreeSet<PhoneNumber>,
+    new: &BTreeSet<PhoneNumber>,
+    within: impl Fn(&PhoneNumber) -> bool,
+) -> DiffCounts {
+    DiffCounts {
         added: new.difference(old).filter(|number| within(number)).count() as u64,
         dropped: old.difference(new).filter(|number| within(number)).count() as u64,
         unchanged: new.intersection(old).filter(|number| within(number)).count() as u64,
     }
 }
 
-fn name(addition: &Addition) -> Name {
+fn suppression_key(addition: &Addition) -> SuppressionKey {
     (addition.number, addition.registry, addition.suppression.tenant, addition.suppression.id)
 }
 
-fn numbers_of(run: &Run) -> impl Iterator<Item = PhoneNumber> + '_ {
+fn numbers_of(run: &BlockRun) -> impl Iterator<Item = PhoneNumber> + '_ {
     run.blocks.iter().flat_map(|(id, block)| block.iter().map(|line| id.number(line).expect("a number")))
 }
 
-fn amend(content: &mut BTreeSet<PhoneNumber>, edit: &Edit) {
+fn amend(content: &mut BTreeSet<PhoneNumber>, edit: &BlockEdit) {
     let numbers = |block: &dnc_core::block::Block| {
         block.iter().map(|line| edit.block.number(line).expect("a number")).collect::<Vec<_>>()
     };

@@ -1,39 +1,39 @@
-//! Prunes against a real replica: what is kept reads back as it was sealed.
+//! Tests that pruning old list versions on a real replica leaves the retained ones intact.
 
 use std::collections::BTreeSet;
 
 use dnc_core::block::BlockId;
-use dnc_core::command::{ShardCommand, ShardRefusal, ShardReply};
+use dnc_core::command::{ShardCommand, ShardRejection, ShardReply};
 use dnc_core::ids::VersionId;
 
-use crate::common::Lone;
-use crate::making::{FEDERAL, number, prune, seal, stage, view};
+use crate::common::TestReplica;
+use crate::fixtures::{FEDERAL, number, prune, seal, stage, view};
 use crate::model::{Model, State};
 
-/// Prunes page by page, as whoever asks for it does, and checks what it may and may not do.
+/// Prunes page by page, as a real client does, and checks which versions were retained and dropped.
 pub async fn prune_to(
-    lone: &Lone,
+    replica: &TestReplica,
     model: &mut Model,
     keep: &BTreeSet<VersionId>,
     limit: u32,
     sent: &mut Vec<ShardCommand>,
 ) {
-    let seals: Vec<_> = keep.iter().map(|version| lone.shard.seal_of(FEDERAL, *version)).collect();
+    let seals: Vec<_> = keep.iter().map(|version| replica.shard.resident_seal(FEDERAL, *version)).collect();
     let mut from = BlockId(0);
     loop {
         let keep = keep.iter().copied().collect();
         let command = ShardCommand::Prune { registry: FEDERAL, keep, from, limit };
         sent.push(command.clone());
-        let reply = lone.write(command).await;
+        let reply = replica.write(command).await;
         let ShardReply::Pruned { next, .. } = reply else { panic!("{reply:?}") };
-        // In the middle of it the state loads as well.
-        lone.reload();
+        // The state must also load in the middle of pruning.
+        replica.reload();
         let Some(next) = next else { break };
         assert!(next > from || from == BlockId(0));
         from = next;
     }
-    let again: Vec<_> = keep.iter().map(|version| lone.shard.seal_of(FEDERAL, *version)).collect();
-    assert_eq!(again, seals);
+    let seals_after: Vec<_> = keep.iter().map(|version| replica.shard.resident_seal(FEDERAL, *version)).collect();
+    assert_eq!(seals_after, seals);
 
     let (oldest, newest) = (keep.first().copied(), keep.last().copied());
     let parents: BTreeSet<VersionId> = model
@@ -43,89 +43,93 @@ pub async fn prune_to(
         .filter_map(|version| version.ancestry.first().copied())
         .collect();
     for (id, version) in &mut model.versions {
-        let stays = keep.contains(id) || parents.contains(id) || Some(*id) > newest;
-        if version.state == State::Sealed && !stays {
-            assert_eq!(lone.shard.seal_of(FEDERAL, *id), None);
+        let is_retained = keep.contains(id) || parents.contains(id) || Some(*id) > newest;
+        if version.state == State::Sealed && !is_retained {
+            assert_eq!(replica.shard.resident_seal(FEDERAL, *id), None);
             version.state = State::Dropped;
         }
     }
-    // What is forgotten is refused like what is remembered as given up.
-    if let Some(gone) = model.versions.iter().find(|(id, v)| v.state == State::Dropped && Some(**id) < oldest) {
-        let command = stage(gone.0.0, &[], &BTreeSet::new());
-        assert_eq!(lone.write(command.clone()).await, ShardReply::Refused(ShardRefusal::Dropped));
+    // A version whose metadata was purged is rejected like one that is marked as dropped.
+    if let Some(purged) = model.versions.iter().find(|(id, v)| v.state == State::Dropped && Some(**id) < oldest) {
+        let command = stage(purged.0.0, &[], &BTreeSet::new());
+        assert_eq!(replica.write(command.clone()).await, ShardReply::Refused(ShardRejection::Dropped));
         sent.push(command);
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_prune_says_what_it_holds_and_goes_on_where_it_stopped() {
-    let folder = tempfile::tempdir().expect("folder");
-    let lone = Lone::start(folder.path()).await;
+async fn prune_reports_referenced_versions_and_resumes() {
+    let dir = tempfile::tempdir().expect("temp dir");
+    let replica = TestReplica::start(dir.path()).await;
     let all: BTreeSet<_> = (0..24).map(number).collect();
     let fewer: BTreeSet<_> = (0..23).map(number).collect();
     for (version, ancestry, list) in [(1, &[][..], &all), (2, &[1], &fewer), (3, &[2, 1], &all)] {
-        lone.write(stage(version, ancestry, list)).await;
-        assert!(matches!(lone.write(seal(version, ancestry)).await, ShardReply::Sealed(_)));
+        replica.write(stage(version, ancestry, list)).await;
+        assert!(matches!(replica.write(seal(version, ancestry)).await, ShardReply::Sealed(_)));
     }
-    // Of the second only the block is stored in which it differs; the third has it as the first had.
-    let reply = lone.write(prune(&[3])).await;
+    // Version 2 stores only the one block that differs. Version 3 restores that block to the content of version 1.
+    let reply = replica.write(prune(&[3])).await;
     assert_eq!(reply, ShardReply::Pruned { deleted: 2, next: None, holding: vec![VersionId(1)] });
     assert_eq!(
-        lone.write(prune(&[3])).await,
+        replica.write(prune(&[3])).await,
         ShardReply::Pruned { deleted: 0, next: None, holding: vec![VersionId(1)] }
     );
-    lone.reload();
+    replica.reload();
     let numbers: Vec<_> = (0..24).map(number).collect();
-    let found = lone.shard.answer(&numbers, Some(&view(Some(VersionId(3)))), 0).expect("answers");
-    assert_eq!(crate::common::listed(&found), 24);
-    assert_eq!(lone.shard.answer(&numbers, Some(&view(Some(VersionId(2)))), 0).expect("answers").bulk, None);
+    let result = replica.shard.lookup(&numbers, Some(&view(Some(VersionId(3)))), 0).expect("lookup");
+    assert_eq!(crate::common::count_list_hits(&result), 24);
+    assert_eq!(replica.shard.lookup(&numbers, Some(&view(Some(VersionId(2)))), 0).expect("lookup").lists, None);
 
-    // The catalog knows now that only the first still has blocks; the second is forgotten.
+    // The catalog now knows that version 1 is the only ancestor with blocks, and omits version 2.
     let none = BTreeSet::new();
-    let refused = |why| ShardReply::Refused(why);
-    assert_eq!(lone.write(stage(4, &[3, 9], &none)).await, refused(ShardRefusal::OtherAncestry));
-    assert_eq!(lone.write(stage(4, &[2, 1], &none)).await, refused(ShardRefusal::NoParent));
-    assert_eq!(lone.write(stage(2, &[1], &none)).await, refused(ShardRefusal::Dropped));
-    lone.write(stage(4, &[3, 1], &fewer)).await;
-    assert!(matches!(lone.write(seal(4, &[3, 1])).await, ShardReply::Sealed(_)));
+    let rejected = |rejection| ShardReply::Refused(rejection);
+    assert_eq!(replica.write(stage(4, &[3, 9], &none)).await, rejected(ShardRejection::OtherAncestry));
+    assert_eq!(replica.write(stage(4, &[2, 1], &none)).await, rejected(ShardRejection::NoParent));
+    assert_eq!(replica.write(stage(2, &[1], &none)).await, rejected(ShardRejection::Dropped));
+    replica.write(stage(4, &[3, 1], &fewer)).await;
+    assert!(matches!(replica.write(seal(4, &[3, 1])).await, ShardReply::Sealed(_)));
 
-    // Page by page.
+    // Prune in pages of 3 blocks.
     let page = |from| ShardCommand::Prune { registry: FEDERAL, keep: vec![VersionId(4)], from, limit: 3 };
-    let ShardReply::Pruned { next: Some(next), .. } = lone.write(page(BlockId(0))).await else { panic!("one page") };
+    let ShardReply::Pruned { next: Some(next), .. } = replica.write(page(BlockId(0))).await else {
+        panic!("expected a second page")
+    };
     assert_eq!(next, number(3).block());
-    let ShardReply::Pruned { deleted, next: None, holding } = lone.write(page(next)).await else { panic!("more") };
-    // The fourth has its own content of the last block, so nobody needs what the third has of it.
-    assert_eq!((deleted, holding), (1, vec![]));
-    lone.reload();
-    let found = lone.shard.answer(&numbers, Some(&view(Some(VersionId(4)))), 0).expect("answers");
-    assert_eq!(crate::common::listed(&found), 23);
-    lone.stop().await;
+    let ShardReply::Pruned { deleted, next: None, holding: still_referenced } = replica.write(page(next)).await else {
+        panic!("expected the last page")
+    };
+    // Version 4 has its own copy of the last block, so the copy of version 3 is no longer needed.
+    assert_eq!((deleted, still_referenced), (1, vec![]));
+    replica.reload();
+    let result = replica.shard.lookup(&numbers, Some(&view(Some(VersionId(4)))), 0).expect("lookup");
+    assert_eq!(crate::common::count_list_hits(&result), 23);
+    replica.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_version_in_the_making_is_made_from_is_kept() {
-    let folder = tempfile::tempdir().expect("folder");
-    let lone = Lone::start(folder.path()).await;
+async fn parent_of_staging_version_is_retained() {
+    let dir = tempfile::tempdir().expect("temp dir");
+    let replica = TestReplica::start(dir.path()).await;
     let all: BTreeSet<_> = (0..24).map(number).collect();
     let fewer: BTreeSet<_> = (0..20).map(number).collect();
-    lone.write(stage(1, &[], &all)).await;
-    lone.write(seal(1, &[])).await;
-    lone.write(stage(2, &[1], &fewer)).await;
-    let drop_it = |version| ShardCommand::Drop { registry: FEDERAL, version: VersionId(version) };
-    assert_eq!(lone.write(drop_it(1)).await, ShardReply::Refused(ShardRefusal::Kept));
-    lone.write(stage(3, &[1], &fewer)).await;
-    lone.write(seal(3, &[1])).await;
-    lone.write(prune(&[3])).await;
-    lone.reload();
-    assert!(lone.shard.seal_of(FEDERAL, VersionId(1)).is_some());
-    assert!(matches!(lone.write(seal(2, &[1])).await, ShardReply::Sealed(seal) if seal.numbers == 20));
-    // Now it can go, and what it held stays readable for those that are made from it.
-    assert_eq!(lone.write(drop_it(1)).await, ShardReply::Done);
-    assert_eq!(lone.shard.seal_of(FEDERAL, VersionId(1)), None);
-    lone.write(prune(&[2, 3])).await;
-    lone.reload();
+    replica.write(stage(1, &[], &all)).await;
+    replica.write(seal(1, &[])).await;
+    replica.write(stage(2, &[1], &fewer)).await;
+    let drop_version = |version| ShardCommand::Drop { registry: FEDERAL, version: VersionId(version) };
+    assert_eq!(replica.write(drop_version(1)).await, ShardReply::Refused(ShardRejection::VersionInUse));
+    replica.write(stage(3, &[1], &fewer)).await;
+    replica.write(seal(3, &[1])).await;
+    replica.write(prune(&[3])).await;
+    replica.reload();
+    assert!(replica.shard.resident_seal(FEDERAL, VersionId(1)).is_some());
+    assert!(matches!(replica.write(seal(2, &[1])).await, ShardReply::Sealed(seal) if seal.numbers == 20));
+    // Version 1 can be dropped now, and its blocks stay readable for its descendants.
+    assert_eq!(replica.write(drop_version(1)).await, ShardReply::Done);
+    assert_eq!(replica.shard.resident_seal(FEDERAL, VersionId(1)), None);
+    replica.write(prune(&[2, 3])).await;
+    replica.reload();
     for version in [2, 3] {
-        assert_eq!(lone.shard.seal_of(FEDERAL, VersionId(version)).map(|seal| seal.numbers), Some(20));
+        assert_eq!(replica.shard.resident_seal(FEDERAL, VersionId(version)).map(|seal| seal.numbers), Some(20));
     }
-    lone.stop().await;
+    replica.stop().await;
 }

@@ -1,108 +1,109 @@
-//! What a replica knows after its process has ended and begun again.
+//! Tests that a replica's state survives a restart.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use dnc_consensus::{Keyspace, LogPosition, Machine, MachineError, Transition};
-use dnc_core::command::{Changed, ShardCommand, ShardRefusal, ShardReply};
+use dnc_consensus::{Keyspace, LogPosition, MachineError, StateMachine, Transition};
+use dnc_core::command::{DiffCounts, ShardCommand, ShardRejection, ShardReply};
 use dnc_core::ids::{ShardId, VersionId};
 use dnc_node::shard::Shard;
 
-use crate::common::{LIMIT, Lone};
-use crate::making::{
-    FEDERAL, exemption, grant, number, numbers, prune, release, revoke, seal, stage, suppress, suppressed, view,
+use crate::common::{TIMEOUT, TestReplica};
+use crate::fixtures::{
+    FEDERAL, exemption, grant, number, numbers, prune, remove_suppressions, revoke, seal, stage, suppress, suppressed,
+    view,
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restart_changes_nothing() {
-    let folder = tempfile::tempdir().expect("folder");
-    let lone = Lone::start(folder.path()).await;
+    let dir = tempfile::tempdir().expect("temp dir");
+    let replica = TestReplica::start(dir.path()).await;
     let listed: BTreeSet<_> = (0..20).map(number).collect();
     let other: BTreeSet<_> = (4..24).map(number).collect();
     for i in 0..10 {
-        lone.write(suppress(i, u128::from(i) + 1)).await;
+        replica.write(suppress(i, u128::from(i) + 1)).await;
     }
-    lone.write(release(3, 20, &[4])).await;
+    replica.write(remove_suppressions(3, 20, &[4])).await;
     for i in 0..4 {
-        lone.write(grant(i, exemption(30 + u128::from(i)))).await;
+        replica.write(grant(i, exemption(30 + u128::from(i)))).await;
     }
-    lone.write(revoke(2, 40, &[32])).await;
-    lone.write(stage(1, &[], &listed)).await;
-    lone.write(seal(1, &[])).await;
-    lone.write(stage(2, &[1], &other)).await;
-    lone.write(seal(2, &[1])).await;
-    lone.write(prune(&[2])).await;
-    // In the making, and left so.
-    lone.write(stage(3, &[2, 1], &listed)).await;
+    replica.write(revoke(2, 40, &[32])).await;
+    replica.write(stage(1, &[], &listed)).await;
+    replica.write(seal(1, &[])).await;
+    replica.write(stage(2, &[1], &other)).await;
+    replica.write(seal(2, &[1])).await;
+    replica.write(prune(&[2])).await;
+    // Leave version 3 staged but not sealed.
+    replica.write(stage(3, &[2, 1], &listed)).await;
     let all = numbers();
     let view = view(Some(VersionId(2)));
-    let found = lone.shard.answer(&all, Some(&view), 0).expect("answers");
-    let checksum = lone.shard.checksum().expect("checksum");
-    lone.stop().await;
+    let before = replica.shard.lookup(&all, Some(&view), 0).expect("lookup");
+    let checksum = replica.shard.checksum().expect("checksum");
+    replica.stop().await;
 
-    let lone = Lone::start(folder.path()).await;
-    assert_eq!(lone.shard.checksum().expect("checksum"), checksum);
-    let again = lone.shard.answer(&all, Some(&view), 0).expect("answers");
-    assert_eq!(again, found);
-    assert_eq!((again.live.len(), again.exemptions.len()), (9, 3));
-    assert_eq!(crate::common::listed(&again), 20);
-    // The load goes on where it was: what is staged counts against its parent, and is not there twice.
-    let changed = Changed { added: 4, dropped: 4, unchanged: 16 };
-    assert_eq!(lone.write(stage(3, &[2, 1], &listed)).await, ShardReply::Staged(changed));
-    assert!(matches!(lone.write(seal(3, &[2, 1])).await, ShardReply::Sealed(seal) if seal.numbers == 20));
-    lone.stop().await;
+    let replica = TestReplica::start(dir.path()).await;
+    assert_eq!(replica.shard.checksum().expect("checksum"), checksum);
+    let after = replica.shard.lookup(&all, Some(&view), 0).expect("lookup");
+    assert_eq!(after, before);
+    assert_eq!((after.suppressions.len(), after.exemptions.len()), (9, 3));
+    assert_eq!(crate::common::count_list_hits(&after), 20);
+    // The import resumes. Staging again counts changes against the parent and creates no duplicates.
+    let changed = DiffCounts { added: 4, dropped: 4, unchanged: 16 };
+    assert_eq!(replica.write(stage(3, &[2, 1], &listed)).await, ShardReply::Staged(changed));
+    assert!(matches!(replica.write(seal(3, &[2, 1])).await, ShardReply::Sealed(seal) if seal.numbers == 20));
+    replica.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_first_attempt_that_was_interrupted_is_replaced_by_the_second() {
-    let folder = tempfile::tempdir().expect("folder");
-    let lone = Lone::start(folder.path()).await;
-    // The first attempt had a number in a block of which neither the parent nor the second attempt has any.
+async fn retried_import_replaces_interrupted_attempt() {
+    let dir = tempfile::tempdir().expect("temp dir");
+    let replica = TestReplica::start(dir.path()).await;
+    // The first attempt has a number in a block that is empty in both the parent and the second attempt.
     let first: BTreeSet<_> = [0, 1].map(number).into();
     let second: BTreeSet<_> = [0].map(number).into();
-    lone.write(stage(1, &[], &first)).await;
-    lone.stop().await;
-    let lone = Lone::start(folder.path()).await;
-    let changed = Changed { added: 1, dropped: 0, unchanged: 0 };
-    assert_eq!(lone.write(stage(1, &[], &second)).await, ShardReply::Staged(changed));
-    assert!(matches!(lone.write(seal(1, &[])).await, ShardReply::Sealed(seal) if seal.numbers == 1));
-    lone.stop().await;
+    replica.write(stage(1, &[], &first)).await;
+    replica.stop().await;
+    let replica = TestReplica::start(dir.path()).await;
+    let changed = DiffCounts { added: 1, dropped: 0, unchanged: 0 };
+    assert_eq!(replica.write(stage(1, &[], &second)).await, ShardReply::Staged(changed));
+    assert!(matches!(replica.write(seal(1, &[])).await, ShardReply::Sealed(seal) if seal.numbers == 1));
+    replica.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn requests_are_remembered_through_a_restart() {
-    let folder = tempfile::tempdir().expect("folder");
-    let lone = Lone::start(folder.path()).await;
-    assert_eq!(lone.write(suppress(1, 1)).await, suppressed(1));
-    assert_eq!(lone.write(suppress(2, 1)).await, ShardReply::Refused(ShardRefusal::RequestReused));
-    assert_eq!(lone.write(release(1, 2, &[1])).await, ShardReply::Released { removed: 1 });
-    lone.stop().await;
-    let lone = Lone::start(folder.path()).await;
-    assert_eq!(lone.write(suppress(2, 1)).await, ShardReply::Refused(ShardRefusal::RequestReused));
-    assert_eq!(lone.write(release(2, 2, &[])).await, ShardReply::Refused(ShardRefusal::RequestReused));
-    assert_eq!(lone.write(release(1, 2, &[])).await, ShardReply::Released { removed: 1 });
-    assert_eq!(lone.write(suppress(1, 1)).await, ShardReply::Refused(ShardRefusal::Ended));
-    lone.stop().await;
+async fn request_deduplication_survives_restart() {
+    let dir = tempfile::tempdir().expect("temp dir");
+    let replica = TestReplica::start(dir.path()).await;
+    assert_eq!(replica.write(suppress(1, 1)).await, suppressed(1));
+    assert_eq!(replica.write(suppress(2, 1)).await, ShardReply::Refused(ShardRejection::RequestReused));
+    assert_eq!(replica.write(remove_suppressions(1, 2, &[1])).await, ShardReply::Unsuppressed { removed: 1 });
+    replica.stop().await;
+    let replica = TestReplica::start(dir.path()).await;
+    assert_eq!(replica.write(suppress(2, 1)).await, ShardReply::Refused(ShardRejection::RequestReused));
+    assert_eq!(replica.write(remove_suppressions(2, 2, &[])).await, ShardReply::Refused(ShardRejection::RequestReused));
+    assert_eq!(replica.write(remove_suppressions(1, 2, &[])).await, ShardReply::Unsuppressed { removed: 1 });
+    assert_eq!(replica.write(suppress(1, 1)).await, ShardReply::Refused(ShardRejection::EntryRemoved));
+    replica.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_barrier_is_known_as_soon_as_it_is_written_and_after_a_restart() {
-    let folder = tempfile::tempdir().expect("folder");
-    let lone = Lone::start(folder.path()).await;
-    lone.write(ShardCommand::Barrier { revision: 9 }).await;
-    lone.write(ShardCommand::Barrier { revision: 4 }).await;
-    assert_eq!(lone.shard.barrier(), 9);
-    lone.stop().await;
-    let lone = Lone::start(folder.path()).await;
-    assert_eq!(lone.shard.barrier(), 9);
-    assert_eq!(lone.shard.seal_of(FEDERAL, VersionId(1)), None);
-    lone.stop().await;
+async fn highest_barrier_revision_survives_restart() {
+    let dir = tempfile::tempdir().expect("temp dir");
+    let replica = TestReplica::start(dir.path()).await;
+    replica.write(ShardCommand::Barrier { revision: 9 }).await;
+    replica.write(ShardCommand::Barrier { revision: 4 }).await;
+    assert_eq!(replica.shard.barrier(), 9);
+    replica.stop().await;
+    let replica = TestReplica::start(dir.path()).await;
+    assert_eq!(replica.shard.barrier(), 9);
+    assert_eq!(replica.shard.resident_seal(FEDERAL, VersionId(1)), None);
+    replica.stop().await;
 }
 
 /// Stores each command as a key.
 struct RawKeys;
 
-impl Machine for RawKeys {
+impl StateMachine for RawKeys {
     fn load(&self, _: &Keyspace) -> Result<(), MachineError> {
         Ok(())
     }
@@ -120,16 +121,16 @@ impl Machine for RawKeys {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_copy_that_release_0_1_kept_for_checks_is_in_no_checksum_and_goes_with_the_first_change() {
-    let folder = tempfile::tempdir().expect("folder");
-    let copy = [b"n".as_slice(), &number(1).to_u64().to_be_bytes()].concat();
-    let lone = Lone::start_with(folder.path(), Shard::new(ShardId(0), 1), Arc::new(RawKeys)).await;
-    lone.group.write(copy.clone(), LIMIT).await.expect("written");
-    lone.stop().await;
-    let lone = Lone::start(folder.path()).await;
-    let stored = || lone.group.keyspace().have(&[copy.clone(), b"n".to_vec()]).expect("reads");
-    assert_eq!((stored(), lone.shard.checksum().expect("checksum")), (vec![true, false], 0));
-    lone.write(suppress(2, 2)).await;
+async fn release_0_1_table_is_not_checksummed_and_is_deleted_on_first_write() {
+    let dir = tempfile::tempdir().expect("temp dir");
+    let legacy_key = [b"n".as_slice(), &number(1).to_u64().to_be_bytes()].concat();
+    let replica = TestReplica::start_with(dir.path(), Shard::new(ShardId(0), 1), Arc::new(RawKeys)).await;
+    replica.group.write(legacy_key.clone(), TIMEOUT).await.expect("written");
+    replica.stop().await;
+    let replica = TestReplica::start(dir.path()).await;
+    let stored = || replica.group.keyspace().contains_keys(&[legacy_key.clone(), b"n".to_vec()]).expect("reads");
+    assert_eq!((stored(), replica.shard.checksum().expect("checksum")), (vec![true, false], 0));
+    replica.write(suppress(2, 2)).await;
     assert_eq!(stored(), [false, true]);
-    lone.stop().await;
+    replica.stop().await;
 }

@@ -1,11 +1,12 @@
-//! The answer to a check: verdicts, causes and reasons are words, and whether the number is on a list is said as well.
+//! The JSON form of a check result. Verdicts, causes and reasons are strings, and `on_dnc_list` is derived from the
+//! verdict.
 
 use jiff::Timestamp;
 use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa::openapi::{ObjectBuilder, Type};
 
-use super::read_moment;
+use super::to_timestamp;
 use crate::v1::{
     CallingHours, CheckResponse, ConsentCheck, Evidence, LiftingExemption, MissingList, Reason, UnknownCause, Verdict,
 };
@@ -65,7 +66,7 @@ pub struct CheckAnswer<'a> {
     error: Option<&'a str>,
 }
 
-/// The word for a verdict. What this program does not know is not CLEAR.
+/// The JSON name of a verdict. An unrecognized verdict is UNKNOWN, never CLEAR.
 pub fn verdict_word(verdict: Verdict) -> &'static str {
     match verdict {
         Verdict::Clear => "CLEAR",
@@ -74,12 +75,12 @@ pub fn verdict_word(verdict: Verdict) -> &'static str {
     }
 }
 
-/// The word for a reason.
+/// The JSON name of a reason for LISTED.
 pub fn reason_word(reason: Reason) -> &'static str {
     reason.word()
 }
 
-/// The word for a cause.
+/// The JSON name of a cause of UNKNOWN.
 pub fn cause_word(cause: UnknownCause) -> &'static str {
     cause.word()
 }
@@ -92,8 +93,8 @@ fn cause_schema() -> ObjectBuilder {
         .description(Some("Why the verdict is UNKNOWN."))
 }
 
-/// The same, as a reason not to call.
-fn unknown_word(cause: UnknownCause) -> &'static str {
+/// The entry in `reasons` for an UNKNOWN verdict with this cause.
+fn unknown_reason(cause: UnknownCause) -> &'static str {
     match cause {
         UnknownCause::Unspecified => "unknown",
         UnknownCause::NotCovered => "unknown_not_covered",
@@ -105,21 +106,21 @@ fn unknown_word(cause: UnknownCause) -> &'static str {
     }
 }
 
-/// Why a number must not be called; nothing if it may be.
-fn reasons(answer: &CheckResponse) -> Vec<&str> {
-    match (&answer.error, answer.verdict()) {
+/// Why a number must not be called. Empty if it is CLEAR.
+fn reasons(response: &CheckResponse) -> Vec<&str> {
+    match (&response.error, response.verdict()) {
         (Some(error), _) => vec![&error.code],
         (None, Verdict::Clear) => Vec::new(),
-        (None, Verdict::Listed) => answer.reasons().map(reason_word).collect(),
-        (None, Verdict::Unknown | Verdict::Unspecified) => vec![unknown_word(answer.unknown_cause())],
+        (None, Verdict::Listed) => response.reasons().map(reason_word).collect(),
+        (None, Verdict::Unknown | Verdict::Unspecified) => vec![unknown_reason(response.unknown_cause())],
     }
 }
 
-/// The registries that list the number, each once; a listing that an exemption lifts is none.
+/// The distinct registries that list the number, except where an exemption overrides the listing.
 fn sources(evidence: &[Evidence]) -> Vec<&str> {
     let mut sources: Vec<&str> = Vec::new();
-    let listing = |evidence: &&Evidence| evidence.listed && !evidence.lifted && !evidence.registry.is_empty();
-    for evidence in evidence.iter().filter(listing) {
+    let is_listing = |evidence: &&Evidence| evidence.listed && !evidence.lifted && !evidence.registry.is_empty();
+    for evidence in evidence.iter().filter(is_listing) {
         if !sources.contains(&evidence.registry.as_str()) {
             sources.push(&evidence.registry);
         }
@@ -130,33 +131,33 @@ fn sources(evidence: &[Evidence]) -> Vec<&str> {
 // === impl CheckAnswer ===
 
 impl<'a> CheckAnswer<'a> {
-    /// An answer's fields under the names that they are shown by.
-    pub fn of(answer: &'a CheckResponse) -> Self {
-        let verdict = answer.error.is_none().then(|| answer.verdict());
+    /// Builds the JSON form of a response.
+    pub fn of(response: &'a CheckResponse) -> Self {
+        let verdict = response.error.is_none().then(|| response.verdict());
         Self {
-            phone_number: &answer.phone_number,
+            phone_number: &response.phone_number,
             verdict: verdict.map(verdict_word),
-            unknown_cause: (verdict == Some(Verdict::Unknown)).then(|| cause_word(answer.unknown_cause())),
-            may_call: answer.may_call,
+            unknown_cause: (verdict == Some(Verdict::Unknown)).then(|| cause_word(response.unknown_cause())),
+            may_call: response.may_call,
             on_dnc_list: verdict != Some(Verdict::Clear),
-            reasons: reasons(answer),
-            sources: sources(&answer.evidence),
-            evidence: &answer.evidence,
-            exemption: answer.exemption.as_ref(),
-            missing: &answer.missing,
-            notes: &answer.notes,
-            diagnostics: &answer.diagnostics,
-            list_verdict: Some(answer.list_verdict()).filter(|it| *it != Verdict::Unspecified).map(verdict_word),
-            hours: answer.hours.as_ref(),
-            consent: answer.consent.as_ref(),
-            revision: answer.revision,
-            checked_at: read_moment(answer.checked_at),
+            reasons: reasons(response),
+            sources: sources(&response.evidence),
+            evidence: &response.evidence,
+            exemption: response.exemption.as_ref(),
+            missing: &response.missing,
+            notes: &response.notes,
+            diagnostics: &response.diagnostics,
+            list_verdict: Some(response.list_verdict()).filter(|it| *it != Verdict::Unspecified).map(verdict_word),
+            hours: response.hours.as_ref(),
+            consent: response.consent.as_ref(),
+            revision: response.revision,
+            checked_at: to_timestamp(response.checked_at),
             call_id: None,
-            error: answer.error.as_ref().map(|error| error.message.as_str()),
+            error: response.error.as_ref().map(|error| error.message.as_str()),
         }
     }
 
-    /// With the caller's id of the call, unless it is empty.
+    /// Sets the client's call ID, unless it is empty.
     pub fn with_call_id(self, call_id: &'a str) -> Self {
         Self { call_id: Some(call_id).filter(|id| !id.is_empty()), ..self }
     }
@@ -169,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_schema_allows_every_cause_that_is_sent() {
+    fn schema_allows_every_unknown_cause() {
         let schema = serde_json::to_value(CheckAnswer::schema()).expect("JSON");
         let pattern = schema["properties"]["unknown_cause"]["pattern"].as_str().expect("a pattern");
         let allowed: Vec<_> = pattern.trim_matches(['^', '(', ')', '$']).split('|').collect();
@@ -178,8 +179,8 @@ mod tests {
     }
 
     #[test]
-    fn whatever_is_not_clear_reads_as_do_not_call_in_every_field() {
-        let of = |verdict: Verdict, cause: UnknownCause| CheckResponse {
+    fn non_clear_result_means_do_not_call_in_every_field() {
+        let response_with = |verdict: Verdict, cause: UnknownCause| CheckResponse {
             verdict: verdict.into(),
             unknown_cause: cause.into(),
             may_call: verdict == Verdict::Clear,
@@ -188,21 +189,24 @@ mod tests {
         let error = Some(crate::v1::ItemError { code: "invalid_number".into(), message: "no number".into() });
         let listed = CheckResponse {
             reasons: vec![Reason::FederalDncRegistry.into()],
-            ..of(Verdict::Listed, UnknownCause::Unspecified)
+            ..response_with(Verdict::Listed, UnknownCause::Unspecified)
         };
-        for (answer, reason) in [
+        for (response, reason) in [
             (listed, "federal_dnc_registry"),
-            (of(Verdict::Unknown, UnknownCause::NotCovered), "unknown_not_covered"),
-            (of(Verdict::Unknown, UnknownCause::Stale), "unknown_stale"),
-            (of(Verdict::Unspecified, UnknownCause::Unspecified), "unknown"),
-            (CheckResponse { error, ..of(Verdict::Unspecified, UnknownCause::Unspecified) }, "invalid_number"),
+            (response_with(Verdict::Unknown, UnknownCause::NotCovered), "unknown_not_covered"),
+            (response_with(Verdict::Unknown, UnknownCause::Stale), "unknown_stale"),
+            (response_with(Verdict::Unspecified, UnknownCause::Unspecified), "unknown"),
+            (
+                CheckResponse { error, ..response_with(Verdict::Unspecified, UnknownCause::Unspecified) },
+                "invalid_number",
+            ),
         ] {
-            let shown = CheckAnswer::of(&answer);
-            assert!(shown.on_dnc_list && !shown.may_call && shown.verdict != Some("CLEAR"), "{answer:?}");
-            assert_eq!(shown.reasons, [reason]);
+            let json = CheckAnswer::of(&response);
+            assert!(json.on_dnc_list && !json.may_call && json.verdict != Some("CLEAR"), "{response:?}");
+            assert_eq!(json.reasons, [reason]);
         }
-        let clear = of(Verdict::Clear, UnknownCause::Unspecified);
-        let shown = CheckAnswer::of(&clear);
-        assert!(shown.may_call && !shown.on_dnc_list && shown.reasons.is_empty());
+        let clear = response_with(Verdict::Clear, UnknownCause::Unspecified);
+        let json = CheckAnswer::of(&clear);
+        assert!(json.may_call && !json.on_dnc_list && json.reasons.is_empty());
     }
 }

@@ -1,4 +1,5 @@
-//! What an import did. Before a load it is not known which numbers come and go: that is compared in the shards.
+//! The JSON form of an import result. A dry run omits the added and dropped counts, because the shards compute them
+//! while loading.
 
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -55,21 +56,21 @@ pub struct ImportResult {
     revision: Option<u64>,
 }
 
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde calls it so")]
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
 fn is_zero(value: &u64) -> bool {
     *value == 0
 }
 
 impl From<v1::ImportResult> for ImportResult {
     fn from(result: v1::ImportResult) -> Self {
-        let of_load = |value| Some(value).filter(|_| !result.dry_run);
+        let unless_dry_run = |value| Some(value).filter(|_| !result.dry_run);
         Self {
             dry_run: result.dry_run,
-            version: of_load(result.version),
-            added: of_load(result.added),
-            dropped: of_load(result.dropped),
-            unchanged: of_load(result.unchanged),
-            revision: of_load(result.revision),
+            version: unless_dry_run(result.version),
+            added: unless_dry_run(result.added),
+            dropped: unless_dry_run(result.dropped),
+            unchanged: unless_dry_run(result.unchanged),
+            revision: unless_dry_run(result.revision),
             beyond_guard: !result.objections.is_empty(),
             objections: result.objections,
             passed_over: result.passed_over,

@@ -1,7 +1,7 @@
-//! Messages as JSON: what REST answers with and takes, and what `-o json` prints, is the message itself by serde.
+//! The JSON form of messages. REST bodies and `-o json` output are the protobuf messages, serialized with serde.
 //!
-//! The `schema` and `property` options in the .proto files become attributes that name the functions here. A message whose JSON
-//! differs from its fields has its own type in a submodule.
+//! The `schema` and `property` options in the .proto files become attributes that name the functions here. A message
+//! whose JSON differs from its fields has its own type in a submodule.
 
 mod check;
 mod import;
@@ -31,8 +31,8 @@ pub use self::tenant::{Holds, NewRequires, Requires};
 pub use self::texts::{AREA_PATTERN, AreaText, ID_PATTERN, IdText, NameText, PHONE_PATTERN, PhoneText};
 pub use self::version::Version;
 
-/// Has messages written and described as the types of the same names that are here.
-macro_rules! own_forms {
+/// Implements `Serialize` and `ToSchema` for `v1` messages by delegating to this module's types of the same names.
+macro_rules! delegate_json {
     ($($message:ident),*) => {$(
         impl Serialize for crate::v1::$message {
             fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
@@ -58,58 +58,57 @@ macro_rules! own_forms {
     )*};
 }
 
-own_forms!(Holds, ImportResult, RegistrySettings, Requires, StartedSync, Version);
+delegate_json!(Holds, ImportResult, RegistrySettings, Requires, StartedSync, Version);
 
-/// Whether there is nothing to show: an empty text or list, 0, or false.
+/// Whether `value` is its type's default: an empty string or list, 0, or false.
 pub fn is_nothing<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-/// A value, unless there is nothing to show.
-fn some<T: Default + PartialEq>(value: T) -> Option<T> {
+fn non_default<T: Default + PartialEq>(value: T) -> Option<T> {
     Some(value).filter(|value| !is_nothing(value))
 }
 
-/// Writes null where there is nothing to show.
-pub fn or_null<T: Default + PartialEq + Serialize, S: Serializer>(value: &T, to: S) -> Result<S::Ok, S::Error> {
-    if is_nothing(value) { to.serialize_none() } else { value.serialize(to) }
+/// Serializes a default value as null.
+pub fn or_null<T: Default + PartialEq + Serialize, S: Serializer>(value: &T, serializer: S) -> Result<S::Ok, S::Error> {
+    if is_nothing(value) { serializer.serialize_none() } else { value.serialize(serializer) }
 }
 
-/// Reads a text that is null where there is none, and never empty.
-pub fn filled<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
-    match Option::<String>::deserialize(from)? {
+/// Deserializes null as an empty string, and rejects a literal empty string.
+pub fn filled<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    match Option::<String>::deserialize(deserializer)? {
         Some(text) if text.is_empty() => Err(D::Error::invalid_length(0, &"a non-empty string")),
         text => Ok(text.unwrap_or_default()),
     }
 }
 
-/// Writes a map in the order of its keys.
-pub fn ordered<S: Serializer>(map: &HashMap<String, String>, to: S) -> Result<S::Ok, S::Error> {
-    map.iter().collect::<BTreeMap<_, _>>().serialize(to)
+/// Serializes a map sorted by key.
+pub fn ordered<S: Serializer>(map: &HashMap<String, String>, serializer: S) -> Result<S::Ok, S::Error> {
+    map.iter().collect::<BTreeMap<_, _>>().serialize(serializer)
 }
 
-/// Texts that are null where they are empty, in both directions.
+/// A serde adapter that represents an empty string as null.
 pub mod nullable {
     use serde::{Deserialize, Deserializer, Serializer};
 
-    /// Writes null for an empty text.
-    pub fn serialize<S: Serializer>(text: &String, to: S) -> Result<S::Ok, S::Error> {
-        super::or_null(text, to)
+    /// Serializes an empty string as null.
+    pub fn serialize<S: Serializer>(text: &String, serializer: S) -> Result<S::Ok, S::Error> {
+        super::or_null(text, serializer)
     }
 
-    /// Reads an empty text from null.
-    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
-        Ok(Option::deserialize(from)?.unwrap_or_default())
+    /// Deserializes null as an empty string.
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+        Ok(Option::deserialize(deserializer)?.unwrap_or_default())
     }
 }
 
-/// Writes a moment by RFC 3339.
-pub fn moment<S: Serializer>(at: &Option<Timestamp>, to: S) -> Result<S::Ok, S::Error> {
-    read_moment(*at).serialize(to)
+/// Serializes a timestamp in RFC 3339 format.
+pub fn moment<S: Serializer>(time: &Option<Timestamp>, serializer: S) -> Result<S::Ok, S::Error> {
+    to_timestamp(*time).serialize(serializer)
 }
 
-fn read_moment(at: Option<Timestamp>) -> Option<jiff::Timestamp> {
-    at.and_then(|at| jiff::Timestamp::new(at.seconds, at.nanos).ok())
+fn to_timestamp(time: Option<Timestamp>) -> Option<jiff::Timestamp> {
+    time.and_then(|time| jiff::Timestamp::new(time.seconds, time.nanos).ok())
 }
 
 /// The scope of a rule.
@@ -120,8 +119,8 @@ pub struct RuleScope<'a> {
     global: bool,
 }
 
-/// Writes the tenant of a rule as a [`RuleScope`].
-pub fn rule_scope<S: Serializer>(tenant: &str, to: S) -> Result<S::Ok, S::Error> {
+/// Serializes a rule's tenant as a [`RuleScope`].
+pub fn rule_scope<S: Serializer>(tenant: &str, serializer: S) -> Result<S::Ok, S::Error> {
     let tenant = Some(tenant).filter(|tenant| !tenant.is_empty());
-    RuleScope { tenant, global: tenant.is_none() }.serialize(to)
+    RuleScope { tenant, global: tenant.is_none() }.serialize(serializer)
 }

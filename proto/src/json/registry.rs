@@ -1,5 +1,5 @@
-//! What can be set about a registry: as an answer shows it, and as a body gives it under the same names. All of a body is optional,
-//! and `null` takes away what can be taken away.
+//! The JSON form of registry settings. Responses and request bodies use the same field names. In a request, every
+//! setting is optional, and `null` clears a setting that can be cleared.
 
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
@@ -8,7 +8,7 @@ use utoipa::openapi::schema::Schema;
 use utoipa::{PartialSchema, ToSchema};
 
 use super::tenant::Areas;
-use super::{AreaText, some};
+use super::{AreaText, non_default};
 use crate::v1;
 
 /// A registry's settings, except for the provider's API key.
@@ -125,19 +125,19 @@ pub struct RegistryBody {
     reading: ReadingChange,
     /// The URL to sync lists from: `file`, `http`, `https`, `s3` or `sftp`, without a password. Only for registries
     /// that are loaded from list files. Null removes the source.
-    #[serde(default, deserialize_with = "given", alias = "api_endpoint")]
+    #[serde(default, deserialize_with = "double_option", alias = "api_endpoint")]
     #[schema(format = "list-url", max_length = 2048)]
     url: Option<Option<String>>,
     /// The URL for looking up a number: `http` or `https`, with `{number}` exactly once after the host.
-    #[serde(default, deserialize_with = "given")]
+    #[serde(default, deserialize_with = "double_option")]
     #[schema(format = "lookup-url", max_length = 2048)]
     lookup_url: Option<Option<String>>,
     /// The provider's API key. It is stored encrypted and never returned. Null removes it.
-    #[serde(default, deserialize_with = "given")]
+    #[serde(default, deserialize_with = "double_option")]
     #[schema(write_only, format = "provider-key", max_length = 4096)]
     api_key: Option<Option<String>>,
     /// The sync schedule. Null means on request only. Has no effect without `url`.
-    #[serde(default, deserialize_with = "given")]
+    #[serde(default, deserialize_with = "double_option")]
     schedule: Option<Option<NewSchedule>>,
     /// The maximum number of requests per second to the list source (default: 10).
     #[schema(minimum = 1, maximum = 1000)]
@@ -163,10 +163,10 @@ pub struct RegistryBody {
 #[derive(Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct GuardChange {
-    #[serde(default, deserialize_with = "given")]
+    #[serde(default, deserialize_with = "double_option")]
     #[schema(maximum = 100)]
     shrink_percent: Option<Option<u32>>,
-    #[serde(default, deserialize_with = "given")]
+    #[serde(default, deserialize_with = "double_option")]
     #[schema(maximum = 1_000_000)]
     growth_percent: Option<Option<u32>>,
 }
@@ -185,11 +185,11 @@ struct ExemptionMonthsChange {
 #[derive(Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct ReadingChange {
-    #[serde(default, deserialize_with = "given")]
+    #[serde(default, deserialize_with = "double_option")]
     #[schema(pattern = "^(ftc_flat|digits|xml|csv|vcard|change|mapped)?$")]
     format: Option<Option<String>>,
     /// The column mapping, for a list with a custom layout.
-    #[serde(default, deserialize_with = "given")]
+    #[serde(default, deserialize_with = "double_option")]
     #[schema(value_type = Option<Object>, example = json!({
         "layout": {"delimited": {"delimiter": "|", "quoted": false}},
         "skip_lines": 1,
@@ -197,24 +197,24 @@ struct ReadingChange {
     }))]
     mapping: Option<Option<Value>>,
     /// The CSV column that contains the phone number.
-    #[serde(default, deserialize_with = "given")]
+    #[serde(default, deserialize_with = "double_option")]
     #[schema(max_length = 128)]
     csv_column: Option<Option<String>>,
     /// The country calling code for numbers that have none.
     #[schema(minimum = 1, maximum = 999)]
     default_country: Option<u32>,
     /// The number of digits in that country's national numbers.
-    #[serde(default, deserialize_with = "given")]
+    #[serde(default, deserialize_with = "double_option")]
     #[schema(minimum = 4, maximum = 14)]
     national_digits: Option<Option<u32>>,
     /// The file name pattern, if names contain the list date or area code: `tx_{date}.zip`,
     /// `mo_{area}_{date:%m%d%Y}.txt`. `*` matches anything. Null means National DNC Registry file names.
-    #[serde(default, deserialize_with = "given")]
+    #[serde(default, deserialize_with = "double_option")]
     #[schema(format = "name-pattern", max_length = 200, example = "tx_{date}.zip")]
     file_names: Option<Option<String>>,
     /// The default coverage, if neither the files nor the import specify it: comma-separated area codes, countries and
     /// states, or `all` for the registry's whole jurisdiction.
-    #[serde(default, deserialize_with = "given")]
+    #[serde(default, deserialize_with = "double_option")]
     #[schema(format = "areas", max_length = 12000, example = "all")]
     covers: Option<Option<String>>,
 }
@@ -231,10 +231,10 @@ struct NewSchedule {
     time_zone: String,
 }
 
-/// Describes a [`RegistryBody`] that makes a registry.
+/// The OpenAPI schema of a [`RegistryBody`] that creates a registry.
 pub struct NewRegistry;
 
-/// Describes a [`RegistryBody`] that changes one.
+/// The OpenAPI schema of a [`RegistryBody`] that updates a registry.
 pub struct RegistryChange;
 
 // === impl NewRegistry, RegistryChange ===
@@ -263,11 +263,11 @@ impl ToSchema for RegistryChange {
     }
 }
 
-/// The body without some of its fields, and with others required.
-fn body_without(left_out: &[&str], required: &[&str]) -> RefOr<Schema> {
+/// The body's schema without the `omitted` fields, and with the `required` fields marked as such.
+fn body_without(omitted: &[&str], required: &[&str]) -> RefOr<Schema> {
     let mut schema = RegistryBody::schema();
     if let RefOr::T(Schema::Object(body)) = &mut schema {
-        body.properties.retain(|name, _| !left_out.contains(&name.as_str()));
+        body.properties.retain(|name, _| !omitted.contains(&name.as_str()));
         body.required = required.iter().map(|name| (*name).to_owned()).collect();
     }
     schema
@@ -292,29 +292,29 @@ impl From<v1::RegistrySettings> for RegistrySettings {
                 inquiry: number(settings.inquiry_months),
             },
             reading: Reading {
-                format: settings.format.and_then(some),
+                format: settings.format.and_then(non_default),
                 mapping: settings.mapping.and_then(|mapping| serde_json::from_str(&mapping).ok()),
-                csv_column: settings.csv_column.and_then(some),
+                csv_column: settings.csv_column.and_then(non_default),
                 default_country: number(settings.default_country),
-                national_digits: settings.national_digits.and_then(some),
-                file_names: settings.file_names.and_then(some),
-                covers: settings.covers.and_then(some),
+                national_digits: settings.national_digits.and_then(non_default),
+                file_names: settings.file_names.and_then(non_default),
+                covers: settings.covers.and_then(non_default),
             },
-            url: settings.url.and_then(some),
-            lookup_url: settings.lookup_url.and_then(some),
-            schedule: settings.schedule.and_then(some),
+            url: settings.url.and_then(non_default),
+            lookup_url: settings.lookup_url.and_then(non_default),
+            schedule: settings.schedule.and_then(non_default),
             rate_limit: number(settings.rate_limit),
             sync_adds: settings.sync_adds.unwrap_or_default(),
-            subscription_account: settings.subscription_account.and_then(some),
-            accessed_by: settings.accessed_by.and_then(some),
-            campaign: settings.campaign.and_then(some),
+            subscription_account: settings.subscription_account.and_then(non_default),
+            accessed_by: settings.accessed_by.and_then(non_default),
+            campaign: settings.campaign.and_then(non_default),
             waivers: settings.waivers.unwrap_or_default().waivers.into_iter().map(Waiver::from).collect(),
         }
     }
 }
 
 impl From<RegistryBody> for v1::RegistrySettings {
-    /// What is not given is not given, and null is none.
+    /// An omitted field stays unset. `null` becomes the empty value, which clears the setting.
     fn from(body: RegistryBody) -> Self {
         let percent = |limit| v1::Percent { limit };
         let reading = body.reading;
@@ -360,7 +360,7 @@ impl From<RegistryBody> for v1::RegistrySettings {
 impl From<v1::Waiver> for Waiver {
     fn from(waiver: v1::Waiver) -> Self {
         let v1::Waiver { all, areas, except, because } = waiver;
-        Self { areas: Areas::of(all, areas), except, because }
+        Self { areas: Areas::from_parts(all, areas), except, because }
     }
 }
 
@@ -371,7 +371,9 @@ impl From<Waiver> for v1::Waiver {
     }
 }
 
-/// A field that a body gives: `null` is given too, and means none.
-fn given<'de, T: Deserialize<'de>, D: Deserializer<'de>>(from: D) -> Result<Option<Option<T>>, D::Error> {
-    Option::deserialize(from).map(Some)
+/// Distinguishes an explicit `null` (`Some(None)`) from an omitted field (`None`).
+fn double_option<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<Option<T>>, D::Error> {
+    Option::deserialize(deserializer).map(Some)
 }

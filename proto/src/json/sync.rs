@@ -1,9 +1,9 @@
-//! A sync that was started: how it stands is said in one word.
+//! The JSON form of a started sync, which adds a derived `status` field.
 
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::some;
+use super::non_default;
 use crate::v1;
 
 /// A sync that was started, or why it was not.
@@ -32,8 +32,8 @@ impl From<v1::StartedSync> for StartedSync {
         Self {
             status: status.to_owned(),
             registry: started.registry,
-            sync_id: some(started.sync_id),
-            error: some(started.error),
+            sync_id: non_default(started.sync_id),
+            error: non_default(started.error),
             diagnostic: started.diagnostic,
             ended: started.ended,
         }

@@ -1,4 +1,5 @@
-//! What a tenant holds and requires: registries by their names, each with `"all"` or its area codes.
+//! The JSON form of a tenant's list subscriptions (`holds`) and required lists (`requires`): maps from registry name to
+//! `"all"` or a list of area codes.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +33,7 @@ pub struct Requires {
 #[serde(deny_unknown_fields)]
 pub struct NewRequires {
     /// Whether a federal registry is required (default: true).
-    #[serde(default = "yes")]
+    #[serde(default = "default_true")]
     federal: bool,
     /// The required registries, each with the area codes in which it is required.
     #[serde(default)]
@@ -70,8 +71,8 @@ pub enum All {
     All,
 }
 
-/// Whatever a request forgets to say must not loosen what is required.
-fn yes() -> bool {
+/// Omitting a field must not relax a requirement.
+fn default_true() -> bool {
     true
 }
 
@@ -87,7 +88,7 @@ impl From<Holds> for v1::Holds {
     fn from(holds: Holds) -> Self {
         match holds {
             Holds::Everything(Everything::Everything) => Self { everything: true, registries: Vec::new() },
-            Holds::These(registries) => Self { everything: false, registries: listed(registries) },
+            Holds::These(registries) => Self { everything: false, registries: to_proto(registries) },
         }
     }
 }
@@ -102,18 +103,18 @@ impl From<v1::Requires> for Requires {
 
 impl From<NewRequires> for v1::Requires {
     fn from(requires: NewRequires) -> Self {
-        Self { federal: Some(requires.federal), registries: listed(requires.registries) }
+        Self { federal: Some(requires.federal), registries: to_proto(requires.registries) }
     }
 }
 
 // === impl Areas ===
 
 impl Areas {
-    pub(super) fn of(all: bool, areas: Vec<String>) -> Areas {
+    pub(super) fn from_parts(all: bool, areas: Vec<String>) -> Areas {
         if all { Areas::All(All::All) } else { Areas::These(SomeAreas(areas)) }
     }
 
-    /// Whether it is all, and which ones otherwise.
+    /// Returns `(all, areas)`. `areas` is empty if `all` is true.
     pub(super) fn into_parts(self) -> (bool, Vec<String>) {
         match self {
             Areas::All(All::All) => (true, Vec::new()),
@@ -123,13 +124,13 @@ impl Areas {
 }
 
 fn by_name(registries: Vec<RegistryAreas>) -> BTreeMap<String, Areas> {
-    registries.into_iter().map(|these| (these.registry, Areas::of(these.all, these.areas))).collect()
+    registries.into_iter().map(|entry| (entry.registry, Areas::from_parts(entry.all, entry.areas))).collect()
 }
 
-fn listed(registries: BTreeMap<String, Areas>) -> Vec<RegistryAreas> {
-    let these = |(registry, areas): (_, Areas)| {
+fn to_proto(registries: BTreeMap<String, Areas>) -> Vec<RegistryAreas> {
+    let to_entry = |(registry, areas): (_, Areas)| {
         let (all, areas) = areas.into_parts();
         RegistryAreas { registry, all, areas }
     };
-    registries.into_iter().map(these).collect()
+    registries.into_iter().map(to_entry).collect()
 }

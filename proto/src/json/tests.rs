@@ -1,22 +1,22 @@
-//! Forms of JSON that differ from their messages.
+//! Tests of the JSON forms that differ from their protobuf messages.
 
 use serde_json::{Value, json};
 
 use crate::v1::{ImportResult, ListVersionsResponse, StartSyncResponse, StartedSync, SyncRecord, Version};
 
-fn shown(message: impl serde::Serialize) -> Value {
+fn to_json(message: impl serde::Serialize) -> Value {
     serde_json::to_value(message).unwrap()
 }
 
 #[test]
-fn a_sync_that_was_started_says_in_a_word_how_it_stands() {
+fn started_sync_has_derived_status() {
     let running = StartedSync { registry: "tx".into(), sync_id: "7".into(), ..StartedSync::default() };
-    let refused = StartedSync { registry: "tx".into(), error: "it runs".into(), ..StartedSync::default() };
+    let rejected = StartedSync { registry: "tx".into(), error: "it runs".into(), ..StartedSync::default() };
     let ended =
         SyncRecord { id: "7".into(), trigger: "request".into(), outcome: "done".into(), ..SyncRecord::default() };
     let ended = StartedSync { ended: Some(ended), ..running.clone() };
     assert_eq!(
-        shown(StartSyncResponse { started: vec![running, refused, ended] }),
+        to_json(StartSyncResponse { started: vec![running, rejected, ended] }),
         json!({"syncs": [
             {"registry": "tx", "sync_id": "7", "status": "running"},
             {"registry": "tx", "sync_id": null, "status": "refused", "error": "it runs"},
@@ -37,11 +37,11 @@ fn a_sync_that_was_started_says_in_a_word_how_it_stands() {
 }
 
 #[test]
-fn what_only_a_load_tells_is_left_out_of_a_dry_run() {
-    let loaded = shown(ImportResult::default());
+fn dry_run_omits_fields_that_require_loading() {
+    let loaded = to_json(ImportResult::default());
     for field in ["version", "added", "dropped", "unchanged", "revision"] {
         assert_eq!(loaded[field], 0);
-        assert!(shown(ImportResult { dry_run: true, ..ImportResult::default() }).get(field).is_none(), "{field}");
+        assert!(to_json(ImportResult { dry_run: true, ..ImportResult::default() }).get(field).is_none(), "{field}");
     }
 }
 
@@ -50,7 +50,7 @@ fn only_a_complete_version_has_content() {
     let version = |state: &str| Version { id: 2, state: state.into(), numbers: 5, areas: 1, ..Version::default() };
     let versions = vec![version("active"), version("staging")];
     assert_eq!(
-        shown(ListVersionsResponse { registry: "tx".into(), versions, revision: 9 }),
+        to_json(ListVersionsResponse { registry: "tx".into(), versions, revision: 9 }),
         json!({"registry": "tx", "revision": 9, "versions": [
             {"id": 2, "state": "active", "parent": null, "begun_ms": 0, "activated_ms": null, "content": {
                 "numbers": 5,

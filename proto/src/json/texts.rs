@@ -1,11 +1,11 @@
-//! Texts of a known form, as the document describes them.
+//! OpenAPI schemas for strings with a fixed format.
 
 use serde_json::json;
 use utoipa::openapi::RefOr;
 use utoipa::openapi::schema::{ObjectBuilder, Schema, SchemaType, Type};
 use utoipa::{PartialSchema, ToSchema};
 
-/// Makes a type that stands for texts of one form.
+/// Defines a marker type whose schema describes one string format.
 macro_rules! text {
     ($(#[doc = $doc:literal])* $type:ident as $name:literal, $max:expr, $pattern:expr, $example:literal, $about:literal) => {
         $(#[doc = $doc])*
@@ -34,10 +34,10 @@ macro_rules! text {
 }
 
 text!(
-    /// A phone number as text: E.164, or ten digits of the North American plan, a 1 in front or not.
+    /// A phone number: E.164, or 10 North American digits with an optional leading 1.
     ///
-    /// Spaces, dots, hyphens, slashes and parentheses between digits are read too, though the pattern
-    /// does not say so; what could be read in two ways is refused.
+    /// The parser also accepts spaces, dots, hyphens, slashes and parentheses between digits, although the pattern does
+    /// not. Ambiguous input is rejected.
     PhoneText as "PhoneNumber",
     32,
     PHONE_PATTERN,
@@ -46,7 +46,7 @@ text!(
 );
 
 text!(
-    /// What names a request, and what it made. Dashes elsewhere are read too.
+    /// The ID of a request, or of an entry that it created. The parser also accepts dashes in other positions.
     IdText as "Id",
     36,
     ID_PATTERN,
@@ -55,7 +55,7 @@ text!(
 );
 
 text!(
-    /// The name of a registry, or an empty one where there is a usual one.
+    /// A registry name. It may be empty where there is a default registry.
     NameText as "RegistryName",
     64,
     "^([a-z0-9][a-z0-9._-]*)?$",
@@ -64,7 +64,8 @@ text!(
 );
 
 text!(
-    /// What coverage is counted by. Other countries are read by their two letters too, though the pattern does not say so.
+    /// An area code or country code, the unit of coverage. The parser also accepts the 2-letter codes of other
+    /// countries, although the pattern does not.
     AreaText as "Area",
     5,
     AREA_PATTERN,
@@ -73,7 +74,8 @@ text!(
      as US, US-TX or CA-ON, means all of its area codes."
 );
 
-/// The country codes of two digits and of three, that of Italy apart; `PHONE_PATTERN` and `AREA_PATTERN` have them.
+/// Regex fragments for the 2-digit (except Italy's) and 3-digit country codes, shared by `PHONE_PATTERN` and
+/// `AREA_PATTERN`.
 macro_rules! codes {
     (two) => {
         "(?:2[07]|3[0-46]|4[013-9]|5[1-8]|6[0-6]|8[1246]|9[0-58])"
@@ -83,8 +85,8 @@ macro_rules! codes {
     };
 }
 
-/// What [`PhoneText`] matches: the country codes of E.164, and no trunk prefix behind them but where
-/// it belongs to the number.
+/// The regex for [`PhoneText`]. It requires an E.164 country code, and allows a trunk prefix after it only where the
+/// prefix is part of the number.
 pub const PHONE_PATTERN: &str = concat!(
     r"^(?:(?:\+?1)?[2-9][0-8][0-9](?:[2-9][02-9][0-9]|[2-9]1[02-9])[0-9]{4}",
     r"|\+(?:7[1-9][0-9]{5,13}|39[0-9]{5,13}|(?:225|229|24[12]|37[89])[0-9]{4,12}",
@@ -96,7 +98,7 @@ pub const PHONE_PATTERN: &str = concat!(
     "[1-9][0-9]{3,11}))$"
 );
 
-/// What [`AreaText`] matches.
+/// The regex for [`AreaText`].
 pub const AREA_PATTERN: &str = concat!(
     r"^(?:[0-9]{3}|\+?1[0-9]{3}|\+(?:7|39|",
     codes!(two),
@@ -106,5 +108,5 @@ pub const AREA_PATTERN: &str = concat!(
     "|V[AIT]|W[AIVY]))?|CA(?:-(?:AB|BC|MB|N[BLSTU]|ON|PE|QC|SK|YT))?)$"
 );
 
-/// What [`IdText`] matches.
+/// The regex for [`IdText`].
 pub const ID_PATTERN: &str = "^(?:[0-9a-fA-F]{32}|[0-9a-fA-F]{8}(?:-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12})?$";

@@ -1,9 +1,9 @@
-//! A version of a registry on its own: what is known of complete ones alone is set apart.
+//! The JSON form of a list version. Fields that only complete versions have are grouped under `content`.
 
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::some;
+use super::non_default;
 use crate::v1;
 
 /// A list version.
@@ -35,14 +35,14 @@ impl From<v1::Version> for Version {
         Self {
             id: version.id,
             state: version.state,
-            parent: some(version.parent),
+            parent: non_default(version.parent),
             begun_ms: version.begun_ms,
-            activated_ms: some(version.activated_ms),
+            activated_ms: non_default(version.activated_ms),
             content: is_complete.then_some(Content {
                 numbers: version.numbers,
                 areas: (!version.covers_everywhere).then_some(version.areas),
                 covers_everywhere: version.covers_everywhere,
-                list_date: some(version.list_date),
+                list_date: non_default(version.list_date),
                 report: v1::LoadReport {
                     processed: version.processed,
                     added: version.added,

@@ -1,4 +1,4 @@
-//! Connections that come in: the handshake, and who may enter.
+//! Accepts incoming connections: performs the TLS handshake and authorizes the peer.
 
 use std::io;
 use std::net::SocketAddr;
@@ -13,48 +13,50 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
-use crate::clear::{self, Other};
 use crate::connection::{Connection, buffered};
 use crate::identity::Role;
-use crate::material::Material;
-use crate::refusal::{self, hold};
-use crate::trust::Trust;
-use crate::{HANDSHAKE, HANDSHAKES, Mode, Shared, Tls};
+use crate::material::TlsMaterial;
+use crate::plaintext::{self, PeerKind};
+use crate::rejection::{self, authorize_peer};
+use crate::trust::PeerTrust;
+use crate::{HANDSHAKE_TIMEOUT, MAX_CONCURRENT_HANDSHAKES, Mode, Shared, Tls};
 
-/// Connections of those who have no certificate yet, at once.
-const STRANGERS: usize = 64;
+/// The maximum number of concurrent connections from peers that have no certificate yet.
+const MAX_ANONYMOUS_CONNECTIONS: usize = 64;
 
-/// What is spoken at a port, and with whom.
+/// The protocol of a listening port, and the peers that may connect to it.
 #[derive(Clone, Copy, Debug)]
 pub enum Port {
-    /// Processes of the same cluster with this role.
+    /// Mutual TLS, for processes of the same cluster that have this role.
     Only(Role),
-    /// The same with one of these roles.
+    /// Mutual TLS, for processes of the same cluster that have one of these roles.
     Internal(&'static [Role]),
-    /// gRPC, with everybody.
+    /// gRPC, open to any client.
     Grpc,
-    /// HTTP/1.1, with everybody.
+    /// HTTP/1.1, open to any client.
     Http,
 }
 
-/// What becomes of whoever shows no certificate where processes of the cluster speak.
+/// How an internal port treats peers that present no certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum AnonymousPolicy {
-    /// He may enter, and is kept apart.
-    Enter,
-    /// He may not.
-    StayOut,
+    /// Accept them, to be served separately from authenticated peers.
+    Allow,
+    /// Fail the handshake.
+    Reject,
 }
 
-/// What [`Tls::incoming`] gives.
+/// The stream of accepted connections that [`Tls::incoming`] returns.
 pub type Incoming = BoxStream<'static, io::Result<Connection>>;
 
 // === impl Port ===
 
 impl Port {
-    fn config(self, strangers: AnonymousPolicy, material: &Material) -> Arc<ServerConfig> {
+    fn config(self, anonymous: AnonymousPolicy, material: &TlsMaterial) -> Arc<ServerConfig> {
         Arc::clone(match self {
-            Port::Only(_) | Port::Internal(_) if strangers == AnonymousPolicy::Enter => &material.open,
+            Port::Only(_) | Port::Internal(_) if anonymous == AnonymousPolicy::Allow => {
+                &material.internal_optional_auth
+            }
             Port::Only(_) | Port::Internal(_) => &material.internal,
             Port::Grpc => &material.grpc,
             Port::Http => &material.http,
@@ -65,72 +67,78 @@ impl Port {
 // === impl Tls ===
 
 impl Tls {
-    /// Takes a connection in; none if whoever opened it may not enter, which is said here. Not to be waited for where others
-    /// are accepted: it can take some seconds.
+    /// Performs the server handshake. Logs the reason and returns `None` if the peer is rejected. This can take several
+    /// seconds, so do not await it in an accept loop.
     pub async fn accept(&self, socket: TcpStream, port: Port) -> Option<Connection> {
-        self.admit(socket, port, AnonymousPolicy::StayOut).await
+        self.accept_with_policy(socket, port, AnonymousPolicy::Reject).await
     }
 
-    async fn admit(&self, socket: TcpStream, port: Port, strangers: AnonymousPolicy) -> Option<Connection> {
+    async fn accept_with_policy(
+        &self,
+        socket: TcpStream,
+        port: Port,
+        anonymous: AnonymousPolicy,
+    ) -> Option<Connection> {
         if let Err(error) = socket.set_nodelay(true) {
             tracing::debug!(%error, "failed to set TCP_NODELAY");
         }
-        let Some(shared) = &self.0 else { return Some(Connection::clear(socket)) };
+        let Some(shared) = &self.0 else { return Some(Connection::plaintext(socket)) };
         let from = socket.peer_addr().ok();
-        if shared.mode == Mode::Permitted && !clear::begins_tls(&socket).await? {
-            let other = Other::at(port);
-            shared.tell_clear(from, other);
-            return Some(Connection::still_clear(socket, other));
+        if shared.mode == Mode::Permitted && !plaintext::detect_tls(&socket).await? {
+            let peer_kind = PeerKind::for_port(port);
+            shared.warn_plaintext(from, peer_kind);
+            return Some(Connection::counted_plaintext(socket, peer_kind));
         }
-        let taken = timeout(HANDSHAKE, shared.take(socket, port, strangers)).await;
-        match taken.unwrap_or_else(|_| Err(io::Error::new(io::ErrorKind::TimedOut, "the TLS handshake timed out"))) {
+        let result = timeout(HANDSHAKE_TIMEOUT, shared.server_handshake(socket, port, anonymous)).await;
+        match result.unwrap_or_else(|_| Err(io::Error::new(io::ErrorKind::TimedOut, "the TLS handshake timed out"))) {
             Ok(connection) => Some(connection),
             Err(error) => {
-                shared.refuse(from, port, &error);
+                shared.log_rejection(from, port, &error);
                 None
             }
         }
     }
 
-    /// The connections of a listener, for tonic's servers. Handshakes go on side by side.
+    /// Returns a listener's connections as a stream for a tonic server. Handshakes run concurrently.
     pub fn incoming(&self, listener: TcpListener, port: Port) -> Incoming {
-        self.take_in(listener, port, AnonymousPolicy::StayOut)
+        self.accept_stream(listener, port, AnonymousPolicy::Reject)
     }
 
-    /// The same for processes with these roles; and apart from them, those who show no certificate: they are here to get one, and must
-    /// reach nothing else. Few can be here at a time.
-    pub fn incoming_and_strangers(&self, listener: TcpListener, roles: &'static [Role]) -> (Incoming, Incoming) {
-        let (mut apart, strangers) = mpsc::channel(STRANGERS);
-        let places = Arc::new(Semaphore::new(STRANGERS));
-        let incoming = self.take_in(listener, Port::Internal(roles), AnonymousPolicy::Enter).filter_map(move |taken| {
-            let known = match taken {
-                Ok(connection) if connection.is_strangers() => {
-                    // Whoever finds no place is closed out, and comes again.
-                    if let Ok(place) = Arc::clone(&places).try_acquire_owned() {
-                        let _ = apart.try_send(Ok(connection.holding(place)));
+    /// Like [`Tls::incoming`], but returns two streams: processes with one of `roles`, and peers without a certificate.
+    /// The latter connect to request a certificate and must not reach any other service. Their number is limited.
+    pub fn incoming_with_anonymous(&self, listener: TcpListener, roles: &'static [Role]) -> (Incoming, Incoming) {
+        let (mut anonymous_tx, anonymous_rx) = mpsc::channel(MAX_ANONYMOUS_CONNECTIONS);
+        let permits = Arc::new(Semaphore::new(MAX_ANONYMOUS_CONNECTIONS));
+        let incoming =
+            self.accept_stream(listener, Port::Internal(roles), AnonymousPolicy::Allow).filter_map(move |result| {
+                let regular = match result {
+                    Ok(connection) if connection.is_anonymous() => {
+                        // Over the limit, the connection is closed, and the peer retries.
+                        if let Ok(permit) = Arc::clone(&permits).try_acquire_owned() {
+                            let _ = anonymous_tx.try_send(Ok(connection.with_permit(permit)));
+                        }
+                        None
                     }
-                    None
-                }
-                taken => Some(taken),
-            };
-            future::ready(known)
-        });
-        (incoming.boxed(), strangers.boxed())
+                    result => Some(result),
+                };
+                future::ready(regular)
+            });
+        (incoming.boxed(), anonymous_rx.boxed())
     }
 
-    fn take_in(&self, listener: TcpListener, port: Port, strangers: AnonymousPolicy) -> Incoming {
+    fn accept_stream(&self, listener: TcpListener, port: Port, anonymous: AnonymousPolicy) -> Incoming {
         let tls = self.clone();
-        let beginning = (listener, FuturesUnordered::new());
+        let initial_state = (listener, FuturesUnordered::new());
         let next = move |(listener, mut handshakes): (TcpListener, FuturesUnordered<_>)| {
             let tls = tls.clone();
             async move {
                 loop {
                     let next = tokio::select! {
-                        Some(taken) = handshakes.next(), if !handshakes.is_empty() => taken,
-                        accepted = listener.accept(), if handshakes.len() < HANDSHAKES => match accepted {
+                        Some(result) = handshakes.next(), if !handshakes.is_empty() => result,
+                        accepted = listener.accept(), if handshakes.len() < MAX_CONCURRENT_HANDSHAKES => match accepted {
                             Ok((socket, _)) => {
                                 let tls = tls.clone();
-                                handshakes.push(async move { tls.admit(socket, port, strangers).await }.boxed());
+                                handshakes.push(async move { tls.accept_with_policy(socket, port, anonymous).await }.boxed());
                                 None
                             }
                             Err(error) => return Some((Err(error), (listener, handshakes))),
@@ -142,41 +150,41 @@ impl Tls {
                 }
             }
         };
-        stream::unfold(beginning, next).boxed()
+        stream::unfold(initial_state, next).boxed()
     }
 }
 
 // === impl Shared ===
 
 impl Shared {
-    async fn take(
+    async fn server_handshake(
         self: &Arc<Self>,
         socket: TcpStream,
         port: Port,
-        strangers: AnonymousPolicy,
+        anonymous: AnonymousPolicy,
     ) -> io::Result<Connection> {
-        let _turn = self.handshakes.acquire().await.map_err(io::Error::other)?;
+        let _permit = self.handshake_permits.acquire().await.map_err(io::Error::other)?;
         let current = self.current.load_full();
-        let stream = TlsAcceptor::from(port.config(strangers, &current)).accept(buffered(socket)).await?;
+        let stream = TlsAcceptor::from(port.config(anonymous, &current)).accept(buffered(socket)).await?;
         let certificates = stream.get_ref().1.peer_certificates();
         let peer = match port {
-            Port::Only(_) | Port::Internal(_) if strangers == AnonymousPolicy::Enter && certificates.is_none() => None,
-            Port::Only(role) => Some(hold(&current.identity, certificates, &[role])?),
-            Port::Internal(roles) => Some(hold(&current.identity, certificates, roles)?),
+            Port::Only(_) | Port::Internal(_) if anonymous == AnonymousPolicy::Allow && certificates.is_none() => None,
+            Port::Only(role) => Some(authorize_peer(&current.identity, certificates, &[role])?),
+            Port::Internal(roles) => Some(authorize_peer(&current.identity, certificates, roles)?),
             Port::Grpc | Port::Http => None,
         };
-        let trust = peer.map(|peer| Trust::new(self, current, certificates, peer, None));
-        Ok(Connection::secured(stream, trust))
+        let trust = peer.map(|peer| PeerTrust::new(self, current, certificates, peer, None));
+        Ok(Connection::tls(stream, trust))
     }
 
-    fn refuse(&self, from: Option<SocketAddr>, port: Port, error: &io::Error) {
+    fn log_rejection(&self, from: Option<SocketAddr>, port: Port, error: &io::Error) {
         let host = from.map_or_else(|| "an unknown host".into(), |from| from.ip().to_string());
-        let why = refusal::why(error);
+        let why = rejection::describe(error);
         match port {
             Port::Only(_) | Port::Internal(_) => {
-                self.complaints.say(&format!("rejected a connection from {host}: {why}"))
+                self.rejection_log.warn(&format!("rejected a connection from {host}: {why}"))
             }
-            // Anybody may knock there, and many do.
+            // Debug level, because failed handshakes are common on public ports.
             Port::Grpc | Port::Http => tracing::debug!(from = host, why, "rejected a connection"),
         }
     }

@@ -1,4 +1,4 @@
-//! What is read from a certificate: whom and which hosts it names, and from when to when it is good.
+//! Parses the identity, host names and validity period of X.509 certificates.
 
 use std::fmt;
 use std::net::{Ipv4Addr, Ipv6Addr};
@@ -15,50 +15,50 @@ use x509_cert::ext::pkix::name::GeneralName;
 
 use crate::identity::Identity;
 
-/// A certificate, read.
+/// A parsed X.509 certificate.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Certificate {
     der: CertificateDer<'static>,
-    /// Whom it is issued to, as certificates have it.
+    /// The subject's distinguished name.
     pub subject: String,
-    /// The URIs that it names.
+    /// The URIs among the subject alternative names.
     pub uris: Vec<String>,
-    /// The hosts that it names: DNS names and addresses.
+    /// The DNS names and IP addresses among the subject alternative names.
     pub hosts: Vec<String>,
-    /// It is good from here on.
+    /// The start of the validity period.
     pub not_before: SystemTime,
-    /// It is no good any more from here on.
+    /// The end of the validity period.
     pub not_after: SystemTime,
 }
 
-/// Who is at the other end of a connection, by its certificate.
+/// The process at the other end of a connection, as identified by its certificate.
 #[derive(Clone, Debug)]
 pub struct Peer {
-    /// Who it is.
+    /// The peer's cluster, role and name.
     pub identity: Identity,
     certificate: Certificate,
 }
 
-/// Bytes that are no certificate.
+/// An error parsing a certificate.
 #[derive(Debug, thiserror::Error)]
-pub enum UnreadableCertificate {
-    /// Not PEM, or not a certificate in it.
+pub enum ParseCertificateError {
+    /// The input is not a valid PEM certificate.
     #[error("not a certificate in PEM format")]
     Pem(#[source] pem::Error),
-    /// Not X.509.
+    /// The DER data is not a valid X.509 certificate.
     #[error("not an X.509 certificate")]
     X509(#[source] x509_cert::der::Error),
-    /// There is none.
+    /// The input contains no certificate.
     #[error("no certificate found")]
     None,
 }
 
-/// A moment as people read it.
-pub(crate) fn moment(time: SystemTime) -> String {
+/// Formats a time in UTC for messages.
+pub(crate) fn format_time(time: SystemTime) -> String {
     Timestamp::try_from(time).map_or_else(|_| "(invalid time)".into(), |time| time.strftime("%F %T UTC").to_string())
 }
 
-/// The host of a `host:port`.
+/// Returns the host part of a `host:port`, without IPv6 brackets.
 pub fn host(address: &str) -> &str {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     host.trim_start_matches('[').trim_end_matches(']')
@@ -67,17 +67,17 @@ pub fn host(address: &str) -> &str {
 // === impl Certificate ===
 
 impl Certificate {
-    /// Reads one.
-    pub fn read(der: CertificateDer<'static>) -> Result<Certificate, UnreadableCertificate> {
-        let parsed = x509_cert::Certificate::from_der(&der).map_err(UnreadableCertificate::X509)?;
+    /// Parses a DER-encoded certificate.
+    pub fn from_der(der: CertificateDer<'static>) -> Result<Certificate, ParseCertificateError> {
+        let parsed = x509_cert::Certificate::from_der(&der).map_err(ParseCertificateError::X509)?;
         let content = parsed.tbs_certificate();
-        let names = content.get_extension::<SubjectAltName>().map_err(UnreadableCertificate::X509)?;
+        let names = content.get_extension::<SubjectAltName>().map_err(ParseCertificateError::X509)?;
         let (mut uris, mut hosts) = (Vec::new(), Vec::new());
         for name in names.map(|(_, names)| names.0).unwrap_or_default() {
             match name {
                 GeneralName::UniformResourceIdentifier(uri) => uris.push(uri.to_string()),
                 GeneralName::DnsName(host) => hosts.push(host.to_string()),
-                GeneralName::IpAddress(bytes) => hosts.extend(ip(bytes.as_bytes())),
+                GeneralName::IpAddress(bytes) => hosts.extend(format_ip(bytes.as_bytes())),
                 _ => {}
             }
         }
@@ -91,21 +91,21 @@ impl Certificate {
         })
     }
 
-    /// Reads all of a PEM file; there is at least one.
-    pub fn read_all(text: &[u8]) -> Result<Vec<Certificate>, UnreadableCertificate> {
+    /// Parses all certificates in PEM text. Fails if there are none.
+    pub fn parse_pem(text: &[u8]) -> Result<Vec<Certificate>, ParseCertificateError> {
         let all = CertificateDer::pem_slice_iter(text)
-            .map(|der| Certificate::read(der.map_err(UnreadableCertificate::Pem)?))
+            .map(|der| Certificate::from_der(der.map_err(ParseCertificateError::Pem)?))
             .collect::<Result<Vec<_>, _>>()?;
-        if all.is_empty() { Err(UnreadableCertificate::None) } else { Ok(all) }
+        if all.is_empty() { Err(ParseCertificateError::None) } else { Ok(all) }
     }
 
-    /// The process that it names, if it names one.
+    /// Returns the process identity in the certificate's URIs, if there is one.
     pub fn identity(&self) -> Option<Identity> {
         self.uris.iter().find_map(|uri| uri.parse().ok())
     }
 
-    /// Whether it names the host of this `host:port`.
-    pub fn names(&self, address: &str) -> bool {
+    /// Whether the certificate is valid for the host of `address`, a `host:port`.
+    pub fn matches_host(&self, address: &str) -> bool {
         let (Ok(name), Ok(parsed)) = (ServerName::try_from(host(address)), ParsedCertificate::try_from(&self.der))
         else {
             return false;
@@ -113,28 +113,27 @@ impl Certificate {
         verify_server_name(&parsed, &name).is_ok()
     }
 
-    /// The key that it is for.
+    /// Returns the subject's raw public key.
     #[cfg(feature = "issue")]
-    pub(crate) fn public_key(&self) -> Result<Vec<u8>, UnreadableCertificate> {
-        let parsed = x509_cert::Certificate::from_der(&self.der).map_err(UnreadableCertificate::X509)?;
+    pub(crate) fn public_key(&self) -> Result<Vec<u8>, ParseCertificateError> {
+        let parsed = x509_cert::Certificate::from_der(&self.der).map_err(ParseCertificateError::X509)?;
         Ok(parsed.tbs_certificate().subject_public_key_info().subject_public_key.raw_bytes().to_vec())
     }
 
-    /// Its bytes.
     pub(crate) fn der(&self) -> &CertificateDer<'static> {
         &self.der
     }
 }
 
-fn ip(bytes: &[u8]) -> Option<String> {
+fn format_ip(bytes: &[u8]) -> Option<String> {
     let v4 = || <[u8; 4]>::try_from(bytes).ok().map(|bytes| Ipv4Addr::from(bytes).to_string());
     v4().or_else(|| <[u8; 16]>::try_from(bytes).ok().map(|bytes| Ipv6Addr::from(bytes).to_string()))
 }
 
 impl fmt::Display for Certificate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let named = self.uris.first().unwrap_or(&self.subject);
-        write!(f, "{named}, valid until {}", moment(self.not_after))
+        let name = self.uris.first().unwrap_or(&self.subject);
+        write!(f, "{name}, valid until {}", format_time(self.not_after))
     }
 }
 
@@ -147,29 +146,29 @@ impl fmt::Debug for Certificate {
 // === impl Peer ===
 
 impl Peer {
-    /// Who shows this certificate, if it names a process.
-    pub(crate) fn of(certificate: Certificate) -> Option<Peer> {
+    /// Returns `None` if the certificate contains no process identity.
+    pub(crate) fn from_certificate(certificate: Certificate) -> Option<Peer> {
         Some(Peer { identity: certificate.identity()?, certificate })
     }
 
-    /// The bytes of its certificate.
+    /// The peer's certificate in DER format.
     #[cfg(feature = "issue")]
     pub(crate) fn der(&self) -> &CertificateDer<'static> {
         self.certificate.der()
     }
 
-    /// When its certificate ends.
-    pub(crate) fn ends(&self) -> SystemTime {
+    /// When the peer's certificate expires.
+    pub(crate) fn expires_at(&self) -> SystemTime {
         self.certificate.not_after
     }
 
-    /// The hosts that its certificate names.
+    /// The DNS names and IP addresses in the peer's certificate.
     pub fn hosts(&self) -> &[String] {
         &self.certificate.hosts
     }
 
-    /// Whether it is the process that is reached at this `host:port`, as far as its certificate can tell: it names that host.
-    pub fn is_at(&self, address: &str) -> bool {
-        self.certificate.names(address)
+    /// Whether the peer's certificate is valid for the host of `address`, a `host:port`. The port cannot be verified.
+    pub fn matches_host(&self, address: &str) -> bool {
+        self.certificate.matches_host(address)
     }
 }

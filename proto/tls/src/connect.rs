@@ -1,4 +1,4 @@
-//! Connections that this process opens.
+//! Outgoing connections to other processes of the cluster.
 
 use std::io;
 use std::sync::Arc;
@@ -12,28 +12,28 @@ use tonic::transport::{Channel, Endpoint, Uri};
 use tower::service_fn;
 
 use crate::certificate::host;
-use crate::clear::Other;
 use crate::connection::{Connection, buffered};
 use crate::identity::Role;
-use crate::refusal::{self, hold};
-use crate::trust::Trust;
-use crate::{HANDSHAKE, Mode, Shared, Tls};
+use crate::plaintext::PeerKind;
+use crate::rejection::{self, authorize_peer};
+use crate::trust::PeerTrust;
+use crate::{HANDSHAKE_TIMEOUT, Mode, Shared, Tls};
 
 /// The `host:port` of a URI.
 #[allow(clippy::result_large_err)]
-pub(crate) fn address_of(uri: &Uri) -> io::Result<String> {
+pub(crate) fn uri_address(uri: &Uri) -> io::Result<String> {
     let authority =
         uri.authority().ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "the address has no host:port"))?;
     Ok(authority.to_string())
 }
 
-/// The host of a `host:port`, as certificates are held against it.
+/// Returns the host of a `host:port` as the name to verify the server's certificate against.
 pub(crate) fn server_name(address: &str) -> io::Result<ServerName<'static>> {
     let name = ServerName::try_from(host(address).to_owned());
     name.map_err(|_| io::Error::new(io::ErrorKind::InvalidInput, format!("{address} has no valid host name")))
 }
 
-/// Connects, and has what is written sent at once.
+/// Opens a TCP connection with `TCP_NODELAY`.
 pub(crate) async fn dial(address: &str) -> io::Result<TcpStream> {
     let socket = TcpStream::connect(address).await?;
     socket.set_nodelay(true)?;
@@ -43,36 +43,39 @@ pub(crate) async fn dial(address: &str) -> io::Result<TcpStream> {
 // === impl Tls ===
 
 impl Tls {
-    /// Opens a connection to the process of this role at a `host:port`. It is another one's if its certificate does not name the host.
-    /// Where clear connections are permitted, one that speaks no TLS is spoken with in the clear.
+    /// Connects to the process at `address`, a `host:port`. Its certificate must have `role` and be valid for the host.
+    /// If plaintext is permitted and the peer does not use TLS, falls back to plaintext.
     pub async fn connect(&self, address: &str, role: Role) -> io::Result<Connection> {
         let socket = dial(address).await?;
-        let Some(shared) = &self.0 else { return Ok(Connection::clear(socket)) };
-        let opened = timeout(HANDSHAKE, shared.open(socket, address, role)).await;
-        let opened = opened.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
-        if let Err(error) = &opened
+        let Some(shared) = &self.0 else { return Ok(Connection::plaintext(socket)) };
+        let result = timeout(HANDSHAKE_TIMEOUT, shared.client_handshake(socket, address, role)).await;
+        let result = result.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
+        if let Err(error) = &result
             && shared.mode == Mode::Permitted
-            && refusal::is_by_no_tls(error)
+            && rejection::is_non_tls_peer(error)
         {
-            shared.clear.say(&format!("the {role} at {address} does not use TLS yet; connecting in plaintext"));
-            return Ok(Connection::still_clear(dial(address).await?, Other::Process));
+            shared
+                .plaintext_log
+                .warn(&format!("the {role} at {address} does not use TLS yet; connecting in plaintext"));
+            return Ok(Connection::counted_plaintext(dial(address).await?, PeerKind::Process));
         }
-        opened.map_err(|error| {
-            let why = refusal::why(&error);
-            shared.complaints.say(&format!("failed to connect to the {role} at {address}: {why}"));
-            io::Error::new(error.kind(), why)
+        result.map_err(|error| {
+            let reason = rejection::describe(&error);
+            shared.rejection_log.warn(&format!("failed to connect to the {role} at {address}: {reason}"));
+            io::Error::new(error.kind(), reason)
         })
     }
 
-    /// A channel to the process of this role at this endpoint, `http://host:port`. It connects when it is used, and again after it broke.
+    /// Returns a gRPC channel to the process with `role` at `endpoint` (`http://host:port`). It connects lazily, and
+    /// reconnects after a failure.
     pub fn channel(&self, endpoint: &Endpoint, role: Role) -> Channel {
-        if !self.is_on() {
+        if !self.is_enabled() {
             return endpoint.connect_lazy();
         }
         let tls = self.clone();
         endpoint.connect_with_connector_lazy(service_fn(move |uri: Uri| {
             let tls = tls.clone();
-            async move { tls.connect(&address_of(&uri)?, role).await.map(TokioIo::new) }
+            async move { tls.connect(&uri_address(&uri)?, role).await.map(TokioIo::new) }
         }))
     }
 }
@@ -80,13 +83,18 @@ impl Tls {
 // === impl Shared ===
 
 impl Shared {
-    async fn open(self: &Arc<Self>, socket: TcpStream, address: &str, role: Role) -> io::Result<Connection> {
+    async fn client_handshake(
+        self: &Arc<Self>,
+        socket: TcpStream,
+        address: &str,
+        role: Role,
+    ) -> io::Result<Connection> {
         let current = self.current.load_full();
         let connector = TlsConnector::from(current.client.clone());
         let stream = connector.connect(server_name(address)?, buffered(socket)).await?;
         let certificates = stream.get_ref().1.peer_certificates();
-        let peer = hold(&current.identity, certificates, &[role])?;
-        let trust = Trust::new(self, current, certificates, peer, Some(address));
-        Ok(Connection::secured(stream, Some(trust)))
+        let peer = authorize_peer(&current.identity, certificates, &[role])?;
+        let trust = PeerTrust::new(self, current, certificates, peer, Some(address));
+        Ok(Connection::tls(stream, Some(trust)))
     }
 }

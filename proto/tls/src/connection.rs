@@ -1,4 +1,4 @@
-//! A connection, clear or not.
+//! A connection that uses either TLS or plaintext.
 
 use std::fmt;
 use std::io::{self, IoSlice};
@@ -15,101 +15,102 @@ use tonic::Extensions;
 use tonic::transport::server::Connected;
 
 use crate::certificate::Peer;
-use crate::clear::{Counted, Other};
-use crate::trust::Trust;
+use crate::plaintext::{PeerKind, PlaintextGuard};
+use crate::trust::PeerTrust;
 
-/// Bytes that are read from a socket at once below TLS: a whole record.
-const READ_AHEAD: usize = 17 << 10;
+/// The size of the socket read buffer under TLS, enough for a full TLS record.
+const READ_BUFFER_BYTES: usize = 17 << 10;
 
-/// A connection that was taken in or opened.
+/// An incoming or outgoing connection.
 ///
-/// What is written to TLS may wait in it, as in any buffer. [`AsyncWrite::poll_flush`] sends it, and so does whoever goes on to read: to
-/// wait for an answer to what was never sent would be to wait for ever.
+/// TLS may buffer written data. [`AsyncWrite::poll_flush`] sends it, and so does reading, because waiting for the
+/// response to an unsent request would hang forever.
 pub struct Connection {
     stream: Stream,
     info: ConnectionInfo,
-    /// Set where both sides have shown certificates.
-    trust: Option<Box<Trust>>,
-    /// Set where it is clear and should not be.
-    _counted: Option<Counted>,
-    /// Its place, where few are admitted.
-    _place: Option<OwnedSemaphorePermit>,
+    /// Revalidates the peer's certificate. Set only for mutual TLS.
+    trust: Option<Box<PeerTrust>>,
+    /// Set if the connection is plaintext although this process has TLS enabled.
+    _plaintext_guard: Option<PlaintextGuard>,
+    /// Set if the connection counts toward a connection limit.
+    _permit: Option<OwnedSemaphorePermit>,
 }
 
 enum Stream {
-    Clear(TcpStream),
+    Plaintext(TcpStream),
     Tls(Box<TlsStream<BufReader<TcpStream>>>),
 }
 
-/// Who is at the other end of a connection. Servers find it among the extensions of each call.
+/// Describes the remote end of a connection. Servers find it in each request's extensions.
 #[derive(Clone, Debug, Default)]
 pub struct ConnectionInfo {
-    /// Where it comes from.
+    /// The remote address.
     pub address: Option<SocketAddr>,
-    /// Who it is, at ports that ask for a certificate.
+    /// The authenticated peer, on ports that require a certificate.
     pub peer: Option<Arc<Peer>>,
 }
 
-/// Who makes a call; none where nobody has to say so: in the clear.
-pub fn peer(call: &Extensions) -> Option<&Peer> {
-    call.get::<ConnectionInfo>()?.peer.as_deref()
+/// Returns a request's authenticated peer, or `None` if the connection has none, as with plaintext.
+pub fn peer(extensions: &Extensions) -> Option<&Peer> {
+    extensions.get::<ConnectionInfo>()?.peer.as_deref()
 }
 
-/// A socket as TLS reads it. By itself rustls makes a system call for every 4 KiB.
+/// Buffers a socket for TLS. Otherwise, rustls makes a system call for every 4 KiB.
 pub(crate) fn buffered(socket: TcpStream) -> BufReader<TcpStream> {
-    BufReader::with_capacity(READ_AHEAD, socket)
+    BufReader::with_capacity(READ_BUFFER_BYTES, socket)
 }
 
 // === impl Connection ===
 
 impl Connection {
-    pub(crate) fn clear(socket: TcpStream) -> Connection {
+    pub(crate) fn plaintext(socket: TcpStream) -> Connection {
         let info = ConnectionInfo { address: socket.peer_addr().ok(), peer: None };
-        Connection { stream: Stream::Clear(socket), info, trust: None, _counted: None, _place: None }
+        Connection { stream: Stream::Plaintext(socket), info, trust: None, _plaintext_guard: None, _permit: None }
     }
 
-    /// The same where it is to be secured one day.
-    pub(crate) fn still_clear(socket: TcpStream, with: Other) -> Connection {
-        Connection { _counted: Some(Counted::new(with)), ..Connection::clear(socket) }
+    /// Wraps a plaintext connection that is permitted during a migration to TLS, and counts it in the metrics.
+    pub(crate) fn counted_plaintext(socket: TcpStream, peer_kind: PeerKind) -> Connection {
+        Connection { _plaintext_guard: Some(PlaintextGuard::new(peer_kind)), ..Connection::plaintext(socket) }
     }
 
-    /// After a handshake; with somebody from outside there is nothing to trust in.
-    pub(crate) fn secured(stream: impl Into<TlsStream<BufReader<TcpStream>>>, trust: Option<Box<Trust>>) -> Connection {
+    /// Wraps a stream after its handshake. `trust` is `None` unless both sides presented certificates.
+    pub(crate) fn tls(stream: impl Into<TlsStream<BufReader<TcpStream>>>, trust: Option<Box<PeerTrust>>) -> Connection {
         let stream = stream.into();
         let peer = trust.as_ref().map(|trust| Arc::clone(trust.peer()));
         let info = ConnectionInfo { address: stream.get_ref().0.get_ref().peer_addr().ok(), peer };
-        Connection { stream: Stream::Tls(Box::new(stream)), info, trust, _counted: None, _place: None }
+        Connection { stream: Stream::Tls(Box::new(stream)), info, trust, _plaintext_guard: None, _permit: None }
     }
 
-    /// The same connection, holding a place for as long as it is open.
-    pub(crate) fn holding(self, place: OwnedSemaphorePermit) -> Connection {
-        Connection { _place: Some(place), ..self }
+    /// Attaches a permit that is released when the connection is dropped.
+    pub(crate) fn with_permit(self, permit: OwnedSemaphorePermit) -> Connection {
+        Connection { _permit: Some(permit), ..self }
     }
 
-    /// Whether it is encrypted, and nobody knows who is at the other end.
-    pub(crate) fn is_strangers(&self) -> bool {
+    /// Whether the connection uses TLS but the peer is not authenticated.
+    pub(crate) fn is_anonymous(&self) -> bool {
         self.is_secured() && self.trust.is_none()
     }
 
-    /// Whether it is encrypted.
+    /// Whether the connection uses TLS.
     pub fn is_secured(&self) -> bool {
         matches!(self.stream, Stream::Tls(_))
     }
 
-    /// Whether this process has shown a certificate on it that was replaced since. It can go on, and a new one would be better.
+    /// Whether this process's certificate or CAs have changed since the handshake. The connection still works, but
+    /// should be replaced.
     pub fn is_outdated(&self) -> bool {
         self.trust.as_ref().is_some_and(|trust| trust.is_outdated())
     }
 
-    /// Who is at the other end.
+    /// The remote address and peer identity.
     pub fn info(&self) -> &ConnectionInfo {
         &self.info
     }
 
-    /// Waits for the first byte that has not been read yet, and leaves it there; none if the connection is closed.
+    /// Waits for the next unread byte without consuming it. Returns `None` if the connection is closed.
     pub async fn first_byte(&mut self) -> io::Result<Option<u8>> {
         match &mut self.stream {
-            Stream::Clear(socket) => {
+            Stream::Plaintext(socket) => {
                 let mut first = [0];
                 let read = socket.peek(&mut first).await?;
                 Ok((read > 0).then_some(first[0]))
@@ -133,7 +134,7 @@ impl AsyncRead for Connection {
     ) -> Poll<io::Result<()>> {
         let this = &mut *self;
         let stream = match &mut this.stream {
-            Stream::Clear(socket) => return Pin::new(socket).poll_read(context, buffer),
+            Stream::Plaintext(socket) => return Pin::new(socket).poll_read(context, buffer),
             Stream::Tls(stream) => stream,
         };
         if stream.get_ref().1.wants_write()
@@ -143,8 +144,8 @@ impl AsyncRead for Connection {
         }
         let read = ready!(Pin::new(stream).poll_read(context, buffer));
         if let Some(trust) = &mut this.trust {
-            trust.hear(read.as_ref().copied());
-            trust.check()?;
+            trust.on_read(read.as_ref().copied());
+            trust.revalidate()?;
         }
         Poll::Ready(read)
     }
@@ -153,40 +154,40 @@ impl AsyncRead for Connection {
 impl AsyncWrite for Connection {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         match &mut self.stream {
-            Stream::Clear(socket) => Pin::new(socket).poll_write(context, bytes),
+            Stream::Plaintext(socket) => Pin::new(socket).poll_write(context, bytes),
             Stream::Tls(stream) => Pin::new(stream).poll_write(context, bytes),
         }
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &mut self.stream {
-            Stream::Clear(socket) => Pin::new(socket).poll_flush(context),
+            Stream::Plaintext(socket) => Pin::new(socket).poll_flush(context),
             Stream::Tls(stream) => Pin::new(stream).poll_flush(context),
         }
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &mut self.stream {
-            Stream::Clear(socket) => Pin::new(socket).poll_shutdown(context),
+            Stream::Plaintext(socket) => Pin::new(socket).poll_shutdown(context),
             Stream::Tls(stream) => Pin::new(stream).poll_shutdown(context),
         }
     }
 
-    /// Several buffers become one record.
+    /// Lets TLS combine several buffers into one record.
     fn poll_write_vectored(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         buffers: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         match &mut self.stream {
-            Stream::Clear(socket) => Pin::new(socket).poll_write_vectored(context, buffers),
+            Stream::Plaintext(socket) => Pin::new(socket).poll_write_vectored(context, buffers),
             Stream::Tls(stream) => Pin::new(stream).poll_write_vectored(context, buffers),
         }
     }
 
     fn is_write_vectored(&self) -> bool {
         match &self.stream {
-            Stream::Clear(socket) => socket.is_write_vectored(),
+            Stream::Plaintext(socket) => socket.is_write_vectored(),
             Stream::Tls(stream) => stream.is_write_vectored(),
         }
     }

@@ -1,73 +1,73 @@
-//! The files that say who a process is and whom it trusts.
+//! The certificate, key and CA files of a process.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::certificate::UnreadableCertificate;
+use crate::certificate::ParseCertificateError;
 use crate::identity::{Identity, Role};
 
-/// Where a process's certificate is, in PEM form: all of these, or none and nothing is encrypted.
+/// The paths of a process's PEM files. Set all of them to enable TLS, or none for plaintext.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Files {
-    /// Its certificate, and those between it and the CA.
+    /// The process's certificate, followed by any intermediate certificates.
     pub cert: PathBuf,
     /// The private key of the certificate.
     pub key: PathBuf,
-    /// The certificates of the CAs that are trusted: of one, and of two while one is changed for another.
+    /// The trusted CA certificates: normally one, and two during a CA rotation.
     pub ca: PathBuf,
 }
 
-/// What is in them.
+/// The contents of the 3 PEM files.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Contents {
+pub(crate) struct PemContents {
     pub(crate) cert: Vec<u8>,
     pub(crate) key: Vec<u8>,
     pub(crate) ca: Vec<u8>,
 }
 
-/// Why the files make no identity.
+/// An error loading the TLS files.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
-    /// Some are given and others not.
+    /// Only some of the paths are set.
     #[error("tls.{0} is missing: set all of tls.cert, tls.key and tls.ca, or none of them")]
     Missing(&'static str),
     /// A file cannot be read.
     #[error("failed to read {}", .0.display())]
     Read(PathBuf, #[source] io::Error),
-    /// A file that should hold certificates does not.
+    /// A certificate file cannot be parsed.
     #[error("failed to read the certificates in tls.{0}")]
-    Certificate(&'static str, #[source] UnreadableCertificate),
-    /// There is no key in the file of the key.
+    Certificate(&'static str, #[source] ParseCertificateError),
+    /// The key file contains no private key.
     #[error("tls.key contains no private key in PEM format")]
     Key(#[source] rustls::pki_types::pem::Error),
-    /// The certificate names no process.
+    /// The certificate contains no process identity.
     #[error(
         "tls.cert does not identify a cluster process: it needs a URI such as dnc://<cluster>/{}/<name>, which \
-         `dnc cert issue` adds", .0.word()
+         `dnc cert issue` adds", .0.as_str()
     )]
-    NamesNobody(Role),
-    /// It names a process of another kind.
-    #[error("tls.cert identifies {0}, but this process is a {role}", role = .1.word())]
+    NoIdentity(Role),
+    /// The certificate is for a different role.
+    #[error("tls.cert identifies {0}, but this process is a {role}", role = .1.as_str())]
     WrongRole(Identity, Role),
-    /// It is signed by nobody who is trusted.
+    /// The certificate is not signed by a trusted CA.
     #[error("tls.cert is not signed by any CA in tls.ca, so peers would not trust this process")]
-    ForeignCa(#[source] rustls::Error),
-    /// The parts do not make a whole: the key is another certificate's, say.
+    UntrustedCa(#[source] rustls::Error),
+    /// The files do not match, for example because the key belongs to another certificate.
     #[error("tls.cert, tls.key and tls.ca do not match")]
-    Unfit(#[source] rustls::Error),
-    /// The CAs cannot be trusted.
+    Mismatch(#[source] rustls::Error),
+    /// The CA file contains no usable trust anchor.
     #[error("tls.ca contains no usable CA certificate")]
-    Authorities(#[source] rustls::server::VerifierBuilderError),
+    InvalidCa(#[source] rustls::server::VerifierBuilderError),
 }
 
 // === impl Files ===
 
 impl Files {
-    /// Whether none are given; an error if only some are.
-    pub(crate) fn are_none(&self) -> Result<bool, LoadError> {
+    /// Whether no path is set. Fails if only some are.
+    pub(crate) fn is_unset(&self) -> Result<bool, LoadError> {
         let all = [("cert", &self.cert), ("key", &self.key), ("ca", &self.ca)];
         let mut missing = all.iter().filter(|(_, path)| path.as_os_str().is_empty());
         match (missing.clone().count(), missing.next()) {
@@ -77,12 +77,12 @@ impl Files {
         }
     }
 
-    /// Reads all of them. Blocks.
-    pub(crate) fn read(&self) -> Result<Contents, LoadError> {
-        Ok(Contents { cert: read(&self.cert)?, key: read(&self.key)?, ca: read(&self.ca)? })
+    /// Reads all 3 files. Blocks.
+    pub(crate) fn read(&self) -> Result<PemContents, LoadError> {
+        Ok(PemContents { cert: read(&self.cert)?, key: read(&self.key)?, ca: read(&self.ca)? })
     }
 }
 
 pub(crate) fn read(path: &Path) -> Result<Vec<u8>, LoadError> {
-    std::fs::read(path).map_err(|why| LoadError::Read(path.to_owned(), why))
+    std::fs::read(path).map_err(|error| LoadError::Read(path.to_owned(), error))
 }

@@ -1,16 +1,17 @@
-//! Whom a certificate names: `dnc://<cluster>/<role>/<name>`, as a URI among its names.
+//! Process identities. A certificate carries one as a URI subject alternative name: `dnc://<cluster>/<role>/<name>`.
 //!
-//! The cluster's name is chosen when its CA is made: its id comes into being with its founding, for which the certificates are needed.
+//! The cluster name is chosen when the CA is created. The cluster ID cannot be used, because it is generated during
+//! bootstrap, which already needs the certificates.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// The scheme of such names.
+/// The URI scheme of identities.
 const SCHEME: &str = "dnc://";
-/// Longest name of a cluster or a process.
-const NAME_MAX: usize = 64;
+/// The maximum length of a cluster or process name.
+const MAX_NAME_LEN: usize = 64;
 
-/// What a process is for.
+/// The role of a certificate's holder in the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Role {
     /// A voter of the meta group.
@@ -19,48 +20,48 @@ pub enum Role {
     Node,
     /// A router.
     Router,
-    /// A person who runs the cluster: may do what routers may, and recover shards.
+    /// A person who operates the cluster. Has a router's permissions, and may also recover shards.
     Operator,
 }
 
-/// Who the holder of a certificate is.
+/// The identity of a certificate's holder.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Identity {
-    /// The name of its cluster.
+    /// The name of the holder's cluster.
     pub cluster: String,
-    /// What it is for.
+    /// The role, which determines the holder's permissions.
     pub role: Role,
-    /// Its name among those of its role. For people and logs: a process is known by where it is reached.
+    /// The holder's name within its role. It is only for display and logs; processes are verified by their host.
     pub name: String,
 }
 
-/// Text that names nobody.
+/// The text is not a valid process identity.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "invalid process identity {0:?}: expected dnc://<cluster>/<meta|node|router|operator>/<name>, with names of \
      letters, digits, '-', '_' and '.'"
 )]
-pub struct BadIdentity(pub String);
+pub struct ParseIdentityError(pub String);
 
-/// Text that is no role.
+/// The text is not a valid role.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid role {0:?}: expected meta, node, router or operator")]
-pub struct BadRole(pub String);
+pub struct ParseProcessRoleError(pub String);
 
-/// Whether it can be a name of a cluster or a process.
-pub(crate) fn is_name(text: &str) -> bool {
-    let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
-    (1..=NAME_MAX).contains(&text.len()) && text.chars().all(plain)
+/// Whether `text` is a valid cluster or process name.
+pub(crate) fn is_valid_name(text: &str) -> bool {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
+    (1..=MAX_NAME_LEN).contains(&text.len()) && text.chars().all(is_allowed)
 }
 
 // === impl Role ===
 
 impl Role {
-    /// All of them.
+    /// All roles.
     pub const ALL: [Role; 4] = [Role::Meta, Role::Node, Role::Router, Role::Operator];
 
-    /// As names have it.
-    pub fn word(self) -> &'static str {
+    /// The role's name in identity URIs.
+    pub fn as_str(self) -> &'static str {
         match self {
             Role::Meta => "meta",
             Role::Node => "node",
@@ -72,15 +73,15 @@ impl Role {
 
 impl fmt::Display for Role {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.word())
+        f.write_str(self.as_str())
     }
 }
 
 impl FromStr for Role {
-    type Err = BadRole;
+    type Err = ParseProcessRoleError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        Role::ALL.into_iter().find(|role| role.word() == text).ok_or_else(|| BadRole(text.to_owned()))
+        Role::ALL.into_iter().find(|role| role.as_str() == text).ok_or_else(|| ParseProcessRoleError(text.to_owned()))
     }
 }
 
@@ -94,16 +95,16 @@ impl fmt::Display for Identity {
 }
 
 impl FromStr for Identity {
-    type Err = BadIdentity;
+    type Err = ParseIdentityError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let bad = || BadIdentity(text.to_owned());
-        let parts: Vec<&str> = text.strip_prefix(SCHEME).ok_or_else(bad)?.split('/').collect();
-        let [cluster, role, name] = parts[..] else { return Err(bad()) };
-        if !is_name(cluster) || !is_name(name) {
-            return Err(bad());
+        let invalid = || ParseIdentityError(text.to_owned());
+        let parts: Vec<&str> = text.strip_prefix(SCHEME).ok_or_else(invalid)?.split('/').collect();
+        let [cluster, role, name] = parts[..] else { return Err(invalid()) };
+        if !is_valid_name(cluster) || !is_valid_name(name) {
+            return Err(invalid());
         }
-        let role = role.parse().map_err(|_| bad())?;
+        let role = role.parse().map_err(|_| invalid())?;
         Ok(Identity { cluster: cluster.to_owned(), role, name: name.to_owned() })
     }
 }
@@ -113,12 +114,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_identity_reads_back_from_its_text_and_nothing_else_is_one() {
+    fn identity_round_trips_and_invalid_text_is_rejected() {
         for role in Role::ALL {
             let identity = Identity { cluster: "eu-1".into(), role, name: "10.0.0.7".into() };
             assert_eq!(identity.to_string().parse(), Ok(identity));
         }
-        for bad in [
+        for invalid in [
             "",
             "dnc://",
             "dnc://a/node",
@@ -129,7 +130,7 @@ mod tests {
             "dnc://a b/node/1",
             "dnc://a/Node/1",
         ] {
-            assert_eq!(bad.parse::<Identity>(), Err(BadIdentity(bad.into())), "{bad}");
+            assert_eq!(invalid.parse::<Identity>(), Err(ParseIdentityError(invalid.into())), "{invalid}");
         }
     }
 }

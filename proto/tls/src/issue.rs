@@ -1,4 +1,4 @@
-//! Makes certificates: a CA for a cluster, and with it one for each process, whose key it makes too or never sees.
+//! Creates a cluster's CA and issues process certificates, either with a new key or from a certificate signing request.
 
 use std::slice;
 use std::time::{Duration, SystemTime};
@@ -10,16 +10,16 @@ use rcgen::{
 };
 use rustls::pki_types::CertificateSigningRequestDer;
 
-use crate::certificate::{Certificate, Peer, UnreadableCertificate};
-use crate::identity::{BadIdentity, Identity, Role, is_name};
-use crate::material::{check_signed, roots};
+use crate::certificate::{Certificate, ParseCertificateError, Peer};
+use crate::identity::{Identity, ParseIdentityError, Role, is_valid_name};
+use crate::material::{root_store, verify_chain};
 
-/// Certificates are valid from a little before they are made: clocks differ.
-const BEFORE: Duration = Duration::from_secs(3_600);
-/// A CA names its cluster like this, and processes a role and a name behind it.
+/// Certificates are backdated by this amount to tolerate clock skew.
+const BACKDATE: Duration = Duration::from_secs(3_600);
+/// A CA's URI is this scheme plus the cluster name. A process's URI adds its role and name.
 const SCHEME: &str = "dnc://";
-/// The subject of a CA's certificate, before the cluster's name. Helm's function for CAs can write nothing but this.
-const CA_OF: &str = "dnc CA of ";
+/// Precedes the cluster name in a CA's common name, which is the only name that Helm's CA function can set.
+const CA_NAME_PREFIX: &str = "dnc CA of ";
 
 /// A CA with its key.
 pub struct Authority {
@@ -30,116 +30,122 @@ pub struct Authority {
 }
 
 /// A certificate and its key, in PEM form.
-pub struct Issued {
+pub struct IssuedCertificate {
     /// The certificate.
     pub cert: String,
     /// The private key.
     pub key: String,
 }
 
-/// A key that was made here and never leaves this process, and the request to have it certified.
-pub struct Request {
+/// A locally generated private key, which never leaves this process, and its certificate signing request.
+pub struct SigningRequest {
     key: KeyPair,
     csr: Vec<u8>,
 }
 
-/// Whom a certificate is for.
+/// The process that a certificate is issued to.
 #[derive(Clone, Copy, Debug)]
-pub struct Holder<'a> {
-    /// What the process is for.
+pub struct CertificateHolder<'a> {
+    /// The process's role.
     pub role: Role,
-    /// Its name, for people and logs.
+    /// The process's name, for display and logs.
     pub name: &'a str,
-    /// The host names and addresses at which it is reached.
+    /// The host names and IP addresses at which the process is reached.
     pub hosts: &'a [String],
 }
 
-/// Why there is no certificate.
+/// An error loading a CA or issuing a certificate.
 #[derive(Debug, thiserror::Error)]
 pub enum IssueError {
-    /// Not a name.
+    /// The cluster or process name is invalid.
     #[error("invalid name {0:?}: must be 1 to 64 letters, digits, '-', '_' or '.'")]
-    Name(String),
-    /// Without one nobody could hold the process against its certificate.
+    InvalidName(String),
+    /// No host was given, so peers could not verify the process.
     #[error("a {0} certificate needs the host names or IP addresses at which the process is reached")]
     NoHost(Role),
-    /// Not a host.
+    /// A host name or IP address is invalid.
     #[error("{0:?} is not a host name or IP address")]
-    Host(String),
-    /// The certificate of the CA cannot be read.
+    InvalidHost(String),
+    /// The CA certificate cannot be parsed.
     #[error("failed to read the CA certificate")]
-    Unreadable(#[from] UnreadableCertificate),
-    /// The certificate is not of a CA that was made for a cluster.
+    InvalidCa(#[from] ParseCertificateError),
+    /// The CA certificate does not name a dnc cluster.
     #[error("this is not a CA certificate created by `dnc cert ca` or the Helm chart")]
-    NotOurs,
-    /// What it would sign nobody could hold against its certificate.
+    NotClusterCa,
+    /// The key does not match the CA certificate, so its signatures could not be verified.
     #[error("the CA key does not match the CA certificate")]
-    OtherKey,
-    /// Not a request for a certificate, or not signed by the key that it is for.
+    KeyMismatch,
+    /// The signing request is malformed or not signed by its own key.
     #[error("invalid certificate signing request")]
-    Request(#[source] rcgen::Error),
-    /// The key cannot be read, or a name cannot stand in a certificate.
+    InvalidCsr(#[source] rcgen::Error),
+    /// The key cannot be parsed, or a name cannot be encoded in a certificate.
     #[error("failed to create the certificate")]
-    Make(#[from] rcgen::Error),
+    Generate(#[from] rcgen::Error),
 }
 
-impl From<BadIdentity> for IssueError {
-    fn from(BadIdentity(text): BadIdentity) -> Self {
-        IssueError::Name(text)
+impl From<ParseIdentityError> for IssueError {
+    fn from(ParseIdentityError(text): ParseIdentityError) -> Self {
+        IssueError::InvalidName(text)
     }
 }
 
 // === impl Authority ===
 
 impl Authority {
-    /// Makes a CA for a cluster of this name.
-    pub fn new(cluster: &str, valid: Duration) -> Result<(Authority, Issued), IssueError> {
+    /// Creates a self-signed CA for `cluster`, and also returns its certificate and key.
+    pub fn new(cluster: &str, validity: Duration) -> Result<(Authority, IssuedCertificate), IssueError> {
         let key = KeyPair::generate()?;
-        let mut params = of_authority(cluster)?;
+        let mut params = ca_params(cluster)?;
         let now = SystemTime::now();
-        (params.not_before, params.not_after) = ((now - BEFORE).into(), (now + valid).into());
-        let issued = Issued { cert: params.self_signed(&key)?.pem(), key: key.serialize_pem() };
+        (params.not_before, params.not_after) = ((now - BACKDATE).into(), (now + validity).into());
+        let issued = IssuedCertificate { cert: params.self_signed(&key)?.pem(), key: key.serialize_pem() };
         Ok((Authority::open(&issued.cert, &issued.key)?, issued))
     }
 
-    /// Takes up one that was made before.
+    /// Loads an existing CA from its PEM certificate and key.
     pub fn open(cert: &str, key: &str) -> Result<Authority, IssueError> {
-        let certificate = Certificate::read_all(cert.as_bytes())?.remove(0);
-        let by_subject = || certificate.subject.strip_prefix("CN=")?.strip_prefix(CA_OF);
+        let certificate = Certificate::parse_pem(cert.as_bytes())?.remove(0);
+        let by_subject = || certificate.subject.strip_prefix("CN=")?.strip_prefix(CA_NAME_PREFIX);
         let cluster = certificate.uris.iter().find_map(|uri| uri.strip_prefix(SCHEME)).or_else(by_subject);
-        let cluster = cluster.filter(|name| is_name(name)).ok_or(IssueError::NotOurs)?.to_owned();
+        let cluster = cluster.filter(|name| is_valid_name(name)).ok_or(IssueError::NotClusterCa)?.to_owned();
         let key = KeyPair::from_pem(key)?;
         if certificate.public_key()? != key.public_key_raw() {
-            return Err(IssueError::OtherKey);
+            return Err(IssueError::KeyMismatch);
         }
-        // As it is written there: names that are the same but for their form are two names to whoever verifies.
+        // Copy the issuer name from the certificate, because verifiers treat differently encoded names as different.
         let issuer = Issuer::from_ca_cert_der(certificate.der(), key)?;
         Ok(Authority { cluster, issuer, certificate, pem: cert.to_owned() })
     }
 
-    /// The name of its cluster.
+    /// The name of the CA's cluster.
     pub fn cluster(&self) -> &str {
         &self.cluster
     }
 
-    /// Its certificate, in PEM form.
+    /// The CA certificate in PEM format.
     pub fn pem(&self) -> &str {
         &self.pem
     }
 
-    /// Whether it has signed the certificate that a peer shows.
+    /// Whether this CA signed the peer's certificate.
     pub fn has_issued(&self, peer: &Peer) -> bool {
-        let is_signed = |roots| check_signed(slice::from_ref(peer.der()), &roots, SystemTime::now()).is_ok();
-        roots(slice::from_ref(&self.certificate)).is_ok_and(is_signed)
+        let is_signed = |roots| verify_chain(slice::from_ref(peer.der()), &roots, SystemTime::now()).is_ok();
+        root_store(slice::from_ref(&self.certificate)).is_ok_and(is_signed)
     }
 
-    /// Makes a certificate, and its key, for a process that is reached at these hosts.
-    pub fn issue(&self, role: Role, name: &str, hosts: &[String], valid: Duration) -> Result<Issued, IssueError> {
+    /// Generates a key and issues a certificate for a process that is reached at `hosts`.
+    pub fn issue(
+        &self,
+        role: Role,
+        name: &str,
+        hosts: &[String],
+        validity: Duration,
+    ) -> Result<IssuedCertificate, IssueError> {
         let now = SystemTime::now();
-        self.issue_between(role, name, hosts, now - BEFORE, now + valid)
+        self.issue_between(role, name, hosts, now - BACKDATE, now + validity)
     }
 
-    /// The same, valid from one moment to another.
+    /// Like [`Self::issue`], with an explicit validity period.
     pub(crate) fn issue_between(
         &self,
         role: Role,
@@ -147,24 +153,29 @@ impl Authority {
         hosts: &[String],
         not_before: SystemTime,
         not_after: SystemTime,
-    ) -> Result<Issued, IssueError> {
-        let params = self.of_process(Holder { role, name, hosts }, not_before, not_after)?;
+    ) -> Result<IssuedCertificate, IssueError> {
+        let params = self.process_params(CertificateHolder { role, name, hosts }, not_before, not_after)?;
         let key = KeyPair::generate()?;
-        Ok(Issued { cert: params.signed_by(&key, &self.issuer)?.pem(), key: key.serialize_pem() })
+        Ok(IssuedCertificate { cert: params.signed_by(&key, &self.issuer)?.pem(), key: key.serialize_pem() })
     }
 
-    /// Makes a certificate, in PEM form, for a process that has its key already. Of its request nothing but the key counts.
-    pub fn certify(&self, csr: &[u8], holder: Holder<'_>, valid: Duration) -> Result<String, IssueError> {
-        let request = CertificateSigningRequestParams::from_der(&CertificateSigningRequestDer::from(csr));
-        let key = request.map_err(IssueError::Request)?.public_key;
-        let now = SystemTime::now();
-        Ok(self.of_process(holder, now - BEFORE, now + valid)?.signed_by(&key, &self.issuer)?.pem())
-    }
-
-    /// What the certificate of a process says.
-    fn of_process(
+    /// Issues a PEM certificate for a process that has its own key. Only the public key is taken from `csr`.
+    pub fn sign_csr(
         &self,
-        Holder { role, name, hosts }: Holder<'_>,
+        csr: &[u8],
+        holder: CertificateHolder<'_>,
+        validity: Duration,
+    ) -> Result<String, IssueError> {
+        let request = CertificateSigningRequestParams::from_der(&CertificateSigningRequestDer::from(csr));
+        let key = request.map_err(IssueError::InvalidCsr)?.public_key;
+        let now = SystemTime::now();
+        Ok(self.process_params(holder, now - BACKDATE, now + validity)?.signed_by(&key, &self.issuer)?.pem())
+    }
+
+    /// Builds the parameters of a process certificate.
+    fn process_params(
+        &self,
+        CertificateHolder { role, name, hosts }: CertificateHolder<'_>,
         not_before: SystemTime,
         not_after: SystemTime,
     ) -> Result<CertificateParams, IssueError> {
@@ -175,59 +186,60 @@ impl Authority {
         let uri = Ia5String::try_from(identity.to_string())?;
         let mut names = vec![SanType::URI(uri)];
         for host in hosts {
-            let named = CertificateParams::new([host.clone()]).map_err(|_| IssueError::Host(host.clone()))?;
-            names.extend(named.subject_alt_names);
+            let host_params =
+                CertificateParams::new([host.clone()]).map_err(|_| IssueError::InvalidHost(host.clone()))?;
+            names.extend(host_params.subject_alt_names);
         }
         let mut params = CertificateParams::default();
         (params.not_before, params.not_after) = (not_before.into(), not_after.into());
         params.subject_alt_names = names;
         params.distinguished_name = common_name(&format!("{role} {name}"));
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        // All processes both open connections and take them in.
+        // Every process acts as both a TLS client and a TLS server.
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         params.use_authority_key_identifier_extension = true;
         Ok(params)
     }
 }
 
-// === impl Request ===
+// === impl SigningRequest ===
 
-impl Request {
-    /// Makes a key.
-    pub fn new() -> Result<Request, IssueError> {
+impl SigningRequest {
+    /// Generates a key and its signing request.
+    pub fn new() -> Result<SigningRequest, IssueError> {
         let key = KeyPair::generate()?;
         let csr = CertificateParams::default().serialize_request(&key)?;
-        Ok(Request { key, csr: csr.der().to_vec() })
+        Ok(SigningRequest { key, csr: csr.der().to_vec() })
     }
 
-    /// What whoever issues the certificate gets to see: a certificate signing request (PKCS #10).
+    /// The DER-encoded PKCS #10 request to send to the issuer.
     pub fn csr(&self) -> &[u8] {
         &self.csr
     }
 
-    /// The key, with the certificate that was issued for it.
-    pub fn answered(self, cert: String) -> Issued {
-        Issued { cert, key: self.key.serialize_pem() }
+    /// Pairs the private key with the certificate that was issued for it.
+    pub fn with_certificate(self, cert: String) -> IssuedCertificate {
+        IssuedCertificate { cert, key: self.key.serialize_pem() }
     }
 }
 
-// === impl Issued ===
+// === impl IssuedCertificate ===
 
-impl Issued {
-    /// Both in one text, as [`Source::issued`](crate::Source::issued) takes them.
+impl IssuedCertificate {
+    /// Concatenates the certificate and key, as [`Source::issued`](crate::Source::issued) expects.
     pub fn pem(&self) -> String {
         format!("{}{}", self.cert, self.key)
     }
 }
 
-/// What a CA's certificate says, but for its times.
-fn of_authority(cluster: &str) -> Result<CertificateParams, IssueError> {
-    if !is_name(cluster) {
-        return Err(IssueError::Name(cluster.to_owned()));
+/// Builds the parameters of a CA certificate, except for its validity period.
+fn ca_params(cluster: &str) -> Result<CertificateParams, IssueError> {
+    if !is_valid_name(cluster) {
+        return Err(IssueError::InvalidName(cluster.to_owned()));
     }
     let mut params = CertificateParams::default();
     params.subject_alt_names = vec![SanType::URI(Ia5String::try_from(format!("{SCHEME}{cluster}"))?)];
-    params.distinguished_name = common_name(&format!("{CA_OF}{cluster}"));
+    params.distinguished_name = common_name(&format!("{CA_NAME_PREFIX}{cluster}"));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     Ok(params)

@@ -1,4 +1,4 @@
-//! What is made of the files: how TLS is spoken at each kind of port, and on connections that this process opens.
+//! Builds the rustls configurations for each kind of port, and for outgoing connections, from the PEM files.
 
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -12,100 +12,101 @@ use rustls::server::{NoServerSessionStorage, ParsedCertificate, VerifierBuilderE
 use rustls::version::TLS13;
 use rustls::{CertificateError, CipherSuite, ClientConfig, RootCertStore, ServerConfig};
 
-use crate::certificate::{Certificate, moment};
-use crate::files::{Contents, LoadError};
+use crate::certificate::{Certificate, format_time};
+use crate::files::{LoadError, PemContents};
 use crate::identity::{Identity, Role};
 
-/// All that connections need of one edition of the files.
-pub(crate) struct Material {
-    pub(crate) contents: Contents,
-    /// This process's certificate, and whom it names.
-    pub(crate) own: Certificate,
+/// The certificates and rustls configurations built from one version of the PEM files.
+pub(crate) struct TlsMaterial {
+    pub(crate) contents: PemContents,
+    /// This process's certificate.
+    pub(crate) certificate: Certificate,
     pub(crate) identity: Identity,
     pub(crate) authorities: Vec<Certificate>,
-    /// Whether the first of them has signed `own`.
-    pub(crate) is_of_first_ca: bool,
+    /// Whether the first CA in `authorities` signed `certificate`.
+    pub(crate) is_signed_by_first_ca: bool,
     roots: Arc<RootCertStore>,
-    /// Connections to processes of the cluster.
+    /// For outgoing connections to cluster processes.
     pub(crate) client: Arc<ClientConfig>,
-    /// Ports for processes of the cluster.
+    /// For internal ports, which require a client certificate.
     pub(crate) internal: Arc<ServerConfig>,
-    /// The same where also those enter who have no certificate yet.
-    pub(crate) open: Arc<ServerConfig>,
-    /// Ports for everybody, by what is spoken there.
+    /// For internal ports that also accept peers that have no certificate yet.
+    pub(crate) internal_optional_auth: Arc<ServerConfig>,
+    /// For public ports, one per ALPN protocol.
     pub(crate) grpc: Arc<ServerConfig>,
     pub(crate) http: Arc<ServerConfig>,
 }
 
-/// The one place that says who does the cryptography.
+/// The crypto provider for all TLS in this crate.
 pub(crate) fn provider() -> Arc<CryptoProvider> {
     let mut provider = ring::default_provider();
-    // Offered first, as browsers do: it has 10 rounds for 14, and the key exchange is no stronger.
+    // Prefer AES-128, as browsers do. It takes 10 rounds instead of 14, and the key exchange is no stronger anyway.
     provider.cipher_suites.sort_by_key(|suite| suite.suite() != CipherSuite::TLS13_AES_128_GCM_SHA256);
     Arc::new(provider)
 }
 
-/// The CAs, as what certificates are held against.
-pub(crate) fn roots(authorities: &[Certificate]) -> Result<RootCertStore, rustls::Error> {
+/// Builds a root store from CA certificates.
+pub(crate) fn root_store(authorities: &[Certificate]) -> Result<RootCertStore, rustls::Error> {
     let mut roots = RootCertStore::empty();
     authorities.iter().try_for_each(|authority| roots.add(authority.der().clone()))?;
     Ok(roots)
 }
 
-// === impl Material ===
+// === impl TlsMaterial ===
 
-impl Material {
-    /// Makes sure that the files fit together, and that others will trust a process with one of these roles that has them.
-    pub(crate) fn of(contents: Contents, roles: &[Role]) -> Result<Material, LoadError> {
-        let chain = Certificate::read_all(&contents.cert).map_err(|why| LoadError::Certificate("cert", why))?;
-        let authorities = Certificate::read_all(&contents.ca).map_err(|why| LoadError::Certificate("ca", why))?;
+impl TlsMaterial {
+    /// Parses the files, and checks that they match, that the certificate has one of `roles`, and that a trusted CA
+    /// signed it.
+    pub(crate) fn from_pem(contents: PemContents, roles: &[Role]) -> Result<TlsMaterial, LoadError> {
+        let chain = Certificate::parse_pem(&contents.cert).map_err(|error| LoadError::Certificate("cert", error))?;
+        let authorities = Certificate::parse_pem(&contents.ca).map_err(|error| LoadError::Certificate("ca", error))?;
         let key = PrivateKeyDer::from_pem_slice(&contents.key).map_err(LoadError::Key)?;
-        let own = chain[0].clone();
-        let wanted = roles.first().copied().unwrap_or(Role::Operator);
-        let identity = own.identity().ok_or(LoadError::NamesNobody(wanted))?;
+        let certificate = chain[0].clone();
+        let expected_role = roles.first().copied().unwrap_or(Role::Operator);
+        let identity = certificate.identity().ok_or(LoadError::NoIdentity(expected_role))?;
         if !roles.contains(&identity.role) {
-            return Err(LoadError::WrongRole(identity, wanted));
+            return Err(LoadError::WrongRole(identity, expected_role));
         }
-        let ders: Vec<CertificateDer<'static>> = chain.iter().map(|one| one.der().clone()).collect();
-        let first = roots(&authorities[..1]).map_err(LoadError::Unfit)?;
-        let roots = Arc::new(roots(&authorities).map_err(LoadError::Unfit)?);
-        // At a time at which it is valid: whether that is now is another question.
-        let at = SystemTime::now().clamp(own.not_before, own.not_after.max(own.not_before));
-        check_signed(&ders, &roots, at).map_err(|why| match why {
+        let ders: Vec<CertificateDer<'static>> = chain.iter().map(|cert| cert.der().clone()).collect();
+        let first_ca = root_store(&authorities[..1]).map_err(LoadError::Mismatch)?;
+        let roots = Arc::new(root_store(&authorities).map_err(LoadError::Mismatch)?);
+        // Verify at a time within the validity period. Expiry is reported separately.
+        let at = SystemTime::now().clamp(certificate.not_before, certificate.not_after.max(certificate.not_before));
+        verify_chain(&ders, &roots, at).map_err(|error| match error {
             rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
-                LoadError::ForeignCa(why)
+                LoadError::UntrustedCa(error)
             }
-            why => LoadError::Unfit(why),
+            error => LoadError::Mismatch(error),
         })?;
 
         let mut client =
-            client(&roots).with_client_auth_cert(ders.clone(), key.clone_key()).map_err(LoadError::Unfit)?;
-        // Each connection proves anew who is at its ends: whoever resumes a session is not held against the CAs again.
+            client_builder(&roots).with_client_auth_cert(ders.clone(), key.clone_key()).map_err(LoadError::Mismatch)?;
+        // Every connection must authenticate in full, because a resumed session is not verified against the CAs again.
         client.resumption = Resumption::disabled();
         let verifier = || WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider());
-        let inside = |verifier: Result<Arc<dyn ClientCertVerifier>, VerifierBuilderError>| {
-            let mut config = server()
-                .with_client_cert_verifier(verifier.map_err(LoadError::Authorities)?)
+        let internal_config = |verifier: Result<Arc<dyn ClientCertVerifier>, VerifierBuilderError>| {
+            let mut config = server_builder()
+                .with_client_cert_verifier(verifier.map_err(LoadError::InvalidCa)?)
                 .with_single_cert(ders.clone(), key.clone_key())
-                .map_err(LoadError::Unfit)?;
+                .map_err(LoadError::Mismatch)?;
             config.send_tls13_tickets = 0;
             config.session_storage = Arc::new(NoServerSessionStorage {});
             Ok(Arc::new(config))
         };
-        let outside = |protocol: &[u8]| {
-            let config = server().with_no_client_auth().with_single_cert(ders.clone(), key.clone_key());
-            let mut config = config.map_err(LoadError::Unfit)?;
+        let public_config = |protocol: &[u8]| {
+            let config = server_builder().with_no_client_auth().with_single_cert(ders.clone(), key.clone_key());
+            let mut config = config.map_err(LoadError::Mismatch)?;
             config.alpn_protocols = vec![protocol.to_vec()];
             Ok(Arc::new(config))
         };
-        Ok(Material {
+        Ok(TlsMaterial {
             client: Arc::new(client),
-            internal: inside(verifier().build())?,
-            open: inside(verifier().allow_unauthenticated().build())?,
-            grpc: outside(b"h2")?,
-            http: outside(b"http/1.1")?,
-            is_of_first_ca: check_signed(&ders, &first, at).is_ok(),
-            own,
+            internal: internal_config(verifier().build())?,
+            internal_optional_auth: internal_config(verifier().allow_unauthenticated().build())?,
+            grpc: public_config(b"h2")?,
+            http: public_config(b"http/1.1")?,
+            is_signed_by_first_ca: verify_chain(&ders, &first_ca, at).is_ok(),
+            certificate,
             identity,
             authorities,
             roots,
@@ -113,54 +114,55 @@ impl Material {
         })
     }
 
-    /// Whether the first of these certificates is signed by a CA that is trusted, now.
-    pub(crate) fn check_signed(&self, chain: &[CertificateDer<'_>]) -> Result<(), rustls::Error> {
-        check_signed(chain, &self.roots, SystemTime::now())
+    /// Verifies a certificate chain against the trusted CAs, at the current time.
+    pub(crate) fn verify_chain(&self, chain: &[CertificateDer<'_>]) -> Result<(), rustls::Error> {
+        verify_chain(chain, &self.roots, SystemTime::now())
     }
 
-    /// Says what is wrong with the times of this process's own certificate: others will refuse it, and only this side can mend that.
-    pub(crate) fn complain(&self) {
-        let (now, own) = (SystemTime::now(), &self.own);
-        if now > own.not_after {
+    /// Logs an error if this process's certificate is expired or not valid yet. Peers will reject it, and it can only
+    /// be fixed on this side.
+    pub(crate) fn log_validity_errors(&self) {
+        let (now, certificate) = (SystemTime::now(), &self.certificate);
+        if now > certificate.not_after {
             tracing::error!(
                 "the certificate of this process, {}, expired at {}: peers will reject it until tls.cert is renewed",
                 self.identity,
-                moment(own.not_after)
+                format_time(certificate.not_after)
             );
-        } else if now < own.not_before {
+        } else if now < certificate.not_before {
             tracing::error!(
                 "the certificate of this process, {}, is not valid until {}, and this machine's clock shows {}: \
                  check the clock and the certificate",
                 self.identity,
-                moment(own.not_before),
-                moment(now)
+                format_time(certificate.not_before),
+                format_time(now)
             );
         }
     }
 }
 
-/// Whether a CA has signed the first of these certificates, by way of the others.
-pub(crate) fn check_signed(
+/// Verifies that the first certificate in `chain` leads to one of `roots`, using the rest as intermediates.
+pub(crate) fn verify_chain(
     chain: &[CertificateDer<'_>],
     roots: &RootCertStore,
     at: SystemTime,
 ) -> Result<(), rustls::Error> {
-    let (first, between) = chain.split_first().ok_or(rustls::Error::NoCertificatesPresented)?;
+    let (leaf, intermediates) = chain.split_first().ok_or(rustls::Error::NoCertificatesPresented)?;
     let at = UnixTime::since_unix_epoch(at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default());
     let algorithms = provider().signature_verification_algorithms.all;
-    verify_server_cert_signed_by_trust_anchor(&ParsedCertificate::try_from(first)?, roots, between, at, algorithms)
+    verify_server_cert_signed_by_trust_anchor(&ParsedCertificate::try_from(leaf)?, roots, intermediates, at, algorithms)
 }
 
-/// How a connection begins that is held against these CAs.
-pub(crate) fn client(
+/// Starts a TLS 1.3 client configuration that trusts `roots`.
+pub(crate) fn client_builder(
     roots: &Arc<RootCertStore>,
 ) -> rustls::ConfigBuilder<ClientConfig, rustls::client::WantsClientCert> {
     ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&TLS13])
-        .expect("ring speaks TLS 1.3")
+        .expect("ring supports TLS 1.3")
         .with_root_certificates(Arc::clone(roots))
 }
 
-fn server() -> rustls::ConfigBuilder<ServerConfig, rustls::WantsVerifier> {
-    ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13]).expect("ring speaks TLS 1.3")
+fn server_builder() -> rustls::ConfigBuilder<ServerConfig, rustls::WantsVerifier> {
+    ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13]).expect("ring supports TLS 1.3")
 }

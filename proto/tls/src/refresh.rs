@@ -1,37 +1,39 @@
-//! Takes changed files into use while the process runs.
+//! Reloads the TLS files at runtime when they change.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use crate::files::{Contents, LoadError};
-use crate::material::Material;
-use crate::{Mode, Shared, Tls, chain, clear};
+use crate::files::{LoadError, PemContents};
+use crate::material::TlsMaterial;
+use crate::{Mode, Shared, Tls, error_chain, plaintext};
 
-/// How often it is looked whether the files have changed. By what is in them: a folder that is mounted says little by its times.
-const LOOK: Duration = Duration::from_secs(2);
+/// How often the files are polled. Their contents are compared, because modification times on mounted volumes are
+/// unreliable.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// What was found at the last look, if it was no good.
+/// The invalid contents or read error from the previous poll, if any, and whether it has been logged.
 #[derive(Default)]
-pub(crate) struct Refused {
-    found: Option<Result<Contents, String>>,
-    told: bool,
+pub(crate) struct ReloadFailure {
+    observed: Option<Result<PemContents, String>>,
+    logged: bool,
 }
 
 // === impl Tls ===
 
 impl Tls {
-    /// Takes changed files into use, for ever. Files that are no good change nothing, and it is said once what is wrong with them.
-    pub async fn keep_fresh(&self) {
+    /// Reloads the files whenever they change, and never returns. Invalid files are ignored, and their error is logged
+    /// once.
+    pub async fn run_reloader(&self) {
         let Some(shared) = &self.0 else { return std::future::pending().await };
-        shared.current.load().complain();
+        shared.current.load().log_validity_errors();
         if shared.mode == Mode::Permitted {
-            clear::initialize();
+            plaintext::init_metrics();
         }
-        let mut refused = Refused::default();
+        let mut last_failure = ReloadFailure::default();
         loop {
-            tokio::time::sleep(LOOK).await;
-            shared.look(&mut refused).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
+            shared.poll_files(&mut last_failure).await;
         }
     }
 }
@@ -39,42 +41,42 @@ impl Tls {
 // === impl Shared ===
 
 impl Shared {
-    pub(crate) async fn look(&self, refused: &mut Refused) {
-        self.take_changes(refused).await;
-        // Open connections are held against what is there now.
-        self.looks.fetch_add(1, Ordering::Relaxed);
+    pub(crate) async fn poll_files(&self, last_failure: &mut ReloadFailure) {
+        self.reload_if_changed(last_failure).await;
+        // Makes open connections revalidate their peers against the current CAs.
+        self.poll_count.fetch_add(1, Ordering::Relaxed);
     }
 
-    async fn take_changes(&self, refused: &mut Refused) {
+    async fn reload_if_changed(&self, last_failure: &mut ReloadFailure) {
         let source = self.source.clone();
-        let Ok(read) = tokio::task::spawn_blocking(move || source.read()).await else { return };
-        if read.as_ref().is_ok_and(|contents| *contents == self.current.load().contents) {
-            *refused = Refused::default();
+        let Ok(result) = tokio::task::spawn_blocking(move || source.read()).await else { return };
+        if result.as_ref().is_ok_and(|contents| *contents == self.current.load().contents) {
+            *last_failure = ReloadFailure::default();
             return;
         }
-        let found = read.as_ref().map(Clone::clone).map_err(ToString::to_string);
-        match read.and_then(|contents| Material::of(contents, self.roles)) {
+        let observed = result.as_ref().map(Clone::clone).map_err(ToString::to_string);
+        match result.and_then(|contents| TlsMaterial::from_pem(contents, self.roles)) {
             Ok(material) => {
-                tracing::info!(certificate = %material.own, "reloaded the TLS files; new connections will use them");
-                material.complain();
+                tracing::info!(certificate = %material.certificate, "reloaded the TLS files; new connections will use them");
+                material.log_validity_errors();
                 self.current.store(Arc::new(material));
-                *refused = Refused::default();
+                *last_failure = ReloadFailure::default();
             }
-            Err(why) => refused.note(found, &why),
+            Err(error) => last_failure.record(observed, &error),
         }
     }
 }
 
-// === impl Refused ===
+// === impl ReloadFailure ===
 
-impl Refused {
-    /// Files are changed one after the other: only what is still so at the next look is wrong.
-    fn note(&mut self, found: Result<Contents, String>, why: &LoadError) {
-        if self.found.as_ref() != Some(&found) {
-            *self = Refused { found: Some(found), told: false };
-        } else if !self.told {
-            self.told = true;
-            tracing::error!("failed to reload the TLS files; keeping the previous ones: {}", chain(why));
+impl ReloadFailure {
+    /// Logs a failure only if the next poll finds the same contents, because the files are replaced one at a time.
+    fn record(&mut self, observed: Result<PemContents, String>, error: &LoadError) {
+        if self.observed.as_ref() != Some(&observed) {
+            *self = ReloadFailure { observed: Some(observed), logged: false };
+        } else if !self.logged {
+            self.logged = true;
+            tracing::error!("failed to reload the TLS files; keeping the previous ones: {}", error_chain(error));
         }
     }
 }

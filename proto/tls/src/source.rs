@@ -1,53 +1,53 @@
-//! Where a process has its certificate and its key from: files, or whoever issues them while it runs.
+//! The source of a process's certificate and key: files, or an issuer at runtime.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 
-use crate::files::{Contents, Files, LoadError, read};
+use crate::files::{Files, LoadError, PemContents, read};
 
-/// The certificate, the key and the CAs of a process. Clones share what was issued.
+/// Provides the certificate, key and CAs of a process. Clones share an issued certificate.
 #[derive(Clone)]
 pub struct Source(Kind);
 
 #[derive(Clone)]
 enum Kind {
     Files(Files),
-    /// The certificate and its key in one text, and the file of the CAs.
+    /// The concatenated PEM certificate and key, and the path of the CA file.
     Issued(Arc<ArcSwap<String>>, PathBuf),
 }
 
 // === impl Source ===
 
 impl Source {
-    /// A certificate and its key, one behind the other in PEM form; only the CAs are in a file.
+    /// Uses an in-memory certificate and key, concatenated in `pem`. Only the CAs are read from a file.
     pub fn issued(pem: String, ca: PathBuf) -> Source {
         Source(Kind::Issued(Arc::new(ArcSwap::from_pointee(pem)), ca))
     }
 
-    /// Gives the process another certificate and key, which it takes into use within seconds. Files are replaced as files.
+    /// Replaces an issued certificate and key, which take effect within seconds. Does nothing for a file source.
     pub fn replace(&self, pem: String) {
         if let Kind::Issued(issued, _) = &self.0 {
             issued.store(Arc::new(pem));
         }
     }
 
-    /// Whether there is none; an error if it is not whole.
-    pub(crate) fn is_none(&self) -> Result<bool, LoadError> {
+    /// Whether no certificate is configured. Fails if the configuration is incomplete.
+    pub(crate) fn is_unset(&self) -> Result<bool, LoadError> {
         match &self.0 {
-            Kind::Files(files) => files.are_none(),
+            Kind::Files(files) => files.is_unset(),
             Kind::Issued(..) => Ok(false),
         }
     }
 
-    /// Reads all of it. Blocks.
-    pub(crate) fn read(&self) -> Result<Contents, LoadError> {
+    /// Reads the certificate, key and CAs. Blocks.
+    pub(crate) fn read(&self) -> Result<PemContents, LoadError> {
         match &self.0 {
             Kind::Files(files) => files.read(),
             Kind::Issued(issued, ca) => {
-                let both = issued.load().as_bytes().to_vec();
-                Ok(Contents { cert: both.clone(), key: both, ca: read(ca)? })
+                let cert_and_key = issued.load().as_bytes().to_vec();
+                Ok(PemContents { cert: cert_and_key.clone(), key: cert_and_key, ca: read(ca)? })
             }
         }
     }

@@ -1,5 +1,5 @@
-//! Holds a connection that is open against what is trusted now: whoever is not any more is cut off within seconds, not with the next
-//! handshake.
+//! Revalidates open connections against the current CAs. A peer that is no longer trusted is disconnected within
+//! seconds, instead of at its next handshake.
 
 use std::io;
 use std::sync::Arc;
@@ -10,43 +10,44 @@ use rustls::pki_types::CertificateDer;
 
 use crate::Shared;
 use crate::certificate::Peer;
-use crate::material::Material;
-use crate::refusal;
+use crate::material::TlsMaterial;
+use crate::rejection;
 
-/// Why a connection with another process of the cluster may go on.
-pub(crate) struct Trust {
+/// The state for revalidating the peer of a mutual TLS connection.
+pub(crate) struct PeerTrust {
     shared: Arc<Shared>,
-    /// The look at the files after which it was asked last.
-    look: u64,
-    /// What this process had when the connection began.
-    began_with: Arc<Material>,
-    /// By what the other side was judged last.
-    judged_by: Arc<Material>,
+    /// The TLS file poll count at the last revalidation.
+    poll_count: u64,
+    /// This process's certificate and CAs at the time of the handshake.
+    handshake_material: Arc<TlsMaterial>,
+    /// The CAs that the peer was last verified against.
+    verified_with: Arc<TlsMaterial>,
     chain: Vec<CertificateDer<'static>>,
     peer: Arc<Peer>,
-    /// Where it leads, until something was heard from there: whoever refuses our certificate says so only after the handshake.
-    unheard: Option<String>,
+    /// The address of an outgoing connection, until its first read. A server that rejects our certificate reports that
+    /// only after the handshake.
+    unconfirmed_address: Option<String>,
 }
 
-// === impl Trust ===
+// === impl PeerTrust ===
 
-impl Trust {
-    /// After a handshake by this material.
+impl PeerTrust {
+    /// Call after a handshake that used `material`. `server_address` is set only for outgoing connections.
     pub(crate) fn new(
         shared: &Arc<Shared>,
-        material: Arc<Material>,
+        material: Arc<TlsMaterial>,
         chain: Option<&[CertificateDer<'static>]>,
         peer: Arc<Peer>,
-        to: Option<&str>,
-    ) -> Box<Trust> {
-        Box::new(Trust {
+        server_address: Option<&str>,
+    ) -> Box<PeerTrust> {
+        Box::new(PeerTrust {
             shared: Arc::clone(shared),
-            look: shared.looks.load(Ordering::Relaxed),
-            began_with: Arc::clone(&material),
-            judged_by: material,
+            poll_count: shared.poll_count.load(Ordering::Relaxed),
+            handshake_material: Arc::clone(&material),
+            verified_with: material,
             chain: chain.unwrap_or_default().to_vec(),
             peer,
-            unheard: to.map(str::to_owned),
+            unconfirmed_address: server_address.map(str::to_owned),
         })
     }
 
@@ -54,40 +55,41 @@ impl Trust {
         &self.peer
     }
 
-    /// Whether this process has another certificate or other CAs since.
+    /// Whether this process's certificate or CAs have changed since the handshake.
     pub(crate) fn is_outdated(&self) -> bool {
-        !Arc::ptr_eq(&self.began_with, &self.shared.current.load())
+        !Arc::ptr_eq(&self.handshake_material, &self.shared.current.load())
     }
 
-    /// An error once the other side is not trusted any more. Asked at each read, it does next to nothing but after each look at the files.
-    pub(crate) fn check(&mut self) -> io::Result<()> {
-        let look = self.shared.looks.load(Ordering::Relaxed);
-        if look == self.look {
+    /// Fails if the peer is no longer trusted. Called on every read, but only does real work once per poll of the TLS
+    /// files.
+    pub(crate) fn revalidate(&mut self) -> io::Result<()> {
+        let poll_count = self.shared.poll_count.load(Ordering::Relaxed);
+        if poll_count == self.poll_count {
             return Ok(());
         }
-        self.look = look;
+        self.poll_count = poll_count;
         let current = self.shared.current.load_full();
-        let checked = if SystemTime::now() > self.peer.ends() {
+        let result = if SystemTime::now() > self.peer.expires_at() {
             Err("the peer's certificate has expired".to_owned())
-        } else if Arc::ptr_eq(&current, &self.judged_by) {
+        } else if Arc::ptr_eq(&current, &self.verified_with) {
             Ok(())
         } else {
-            current.check_signed(&self.chain).map_err(|why| refusal::why(&io::Error::other(why)))
+            current.verify_chain(&self.chain).map_err(|reason| rejection::describe(&io::Error::other(reason)))
         };
-        self.judged_by = current;
-        checked.map_err(|why| {
-            self.shared.complaints.say(&format!("closing a connection with {}: {why}", self.peer.identity));
-            io::Error::new(io::ErrorKind::PermissionDenied, why)
+        self.verified_with = current;
+        result.map_err(|reason| {
+            self.shared.rejection_log.warn(&format!("closing a connection with {}: {reason}", self.peer.identity));
+            io::Error::new(io::ErrorKind::PermissionDenied, reason)
         })
     }
 
-    /// Says why the other side refuses this process, if that is the first that is heard from there.
-    pub(crate) fn hear(&mut self, read: Result<(), &io::Error>) {
-        if let Some(to) = self.unheard.take()
+    /// Logs the reason if the first read shows that the server rejected this process's certificate.
+    pub(crate) fn on_read(&mut self, read: Result<(), &io::Error>) {
+        if let Some(server_address) = self.unconfirmed_address.take()
             && let Err(error) = read
-            && let Some(why) = refusal::by_the_other(error)
+            && let Some(reason) = rejection::peer_rejection_reason(error)
         {
-            self.shared.complaints.say(&format!("{to} rejected this process's certificate: {why}"));
+            self.shared.rejection_log.warn(&format!("{server_address} rejected this process's certificate: {reason}"));
         }
     }
 }

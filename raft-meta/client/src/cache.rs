@@ -1,4 +1,5 @@
-//! The catalog as a process knows it, and the last few views that it judged checks by.
+//! A process's cached copy of the catalog, with its most recent views. A view is the active list versions, tenants and
+//! rules at one revision, against which checks are evaluated.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -7,16 +8,17 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use dnc_core::catalog::Catalog;
 use dnc_core::codec::CodecError;
-use dnc_core::release::{self, NoCatalog, TooOld};
+use dnc_core::release::{self, OpenCatalogError, ReleaseTooOldError};
 use dnc_core::view::View;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tracing::error;
 
-/// Views kept, the newest included: a check judged by a slightly older one can still be answered.
-const VIEWS_KEPT: usize = 8;
+/// The number of retained views, including the newest, so that a check that uses a slightly older view can still be
+/// served.
+const MAX_VIEWS: usize = 8;
 
-/// A process's catalog. Clones share it. Reading takes no lock.
+/// A process's copy of the catalog. Clones share it, and reads are lock-free.
 #[derive(Clone)]
 pub struct CatalogCache {
     inner: Arc<Inner>,
@@ -24,70 +26,70 @@ pub struct CatalogCache {
 
 struct Inner {
     state: ArcSwap<State>,
-    /// Held while a catalog is taken in, so that two cannot replace each other out of order. The cluster that this process belongs
-    /// to, if that was known before its catalog.
-    taking: Mutex<Option<u128>>,
+    /// Serializes updates, so that catalogs cannot be installed out of order. Contains this process's cluster ID, if
+    /// that was known before its catalog.
+    update_lock: Mutex<Option<u128>>,
     revision: watch::Sender<u64>,
-    /// Wakes those who wait for a newer catalog, in the order in which they came.
-    newer: Notify,
+    /// Wakes the tasks that wait for a newer catalog, in FIFO order.
+    updated: Notify,
 }
 
 struct State {
-    known: Arc<CatalogSnapshot>,
-    /// The newest last.
+    snapshot: Arc<CatalogSnapshot>,
+    /// Oldest first.
     views: VecDeque<Arc<View>>,
 }
 
-/// A catalog and the view that it makes.
+/// A catalog and the view derived from it.
 #[derive(Debug, Default)]
 pub struct CatalogSnapshot {
-    /// The catalog.
+    /// The cluster metadata at one revision.
     pub catalog: Catalog,
-    /// What judges checks by it.
+    /// The view for evaluating checks against this catalog.
     pub view: Arc<View>,
-    /// The cluster has gone on without this release: there is a newer catalog, and this process cannot go by it. It stays so.
-    pub too_old: Option<TooOld>,
+    /// Set, permanently, once the cluster has a newer catalog whose feature level this release does not support.
+    pub too_old: Option<ReleaseTooOldError>,
 }
 
-/// A catalog of another cluster was offered.
+/// The offered catalog belongs to another cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("this process belongs to cluster {ours:032x}, but the offered catalog belongs to cluster {theirs:032x}")]
-pub struct OtherCluster {
+pub struct WrongClusterError {
     /// The cluster that this process belongs to.
     pub ours: u128,
     /// The cluster that the catalog belongs to.
     pub theirs: u128,
 }
 
-/// A catalog is not taken.
+/// Why the cache rejected a catalog.
 #[derive(Debug, thiserror::Error)]
-pub enum NotTaken {
-    /// It is another cluster's.
+pub enum OfferError {
+    /// The catalog belongs to another cluster.
     #[error(transparent)]
-    OtherCluster(#[from] OtherCluster),
-    /// It is not for this release.
+    OtherCluster(#[from] WrongClusterError),
+    /// This release is too old for the catalog's feature level.
     #[error(transparent)]
-    TooOld(#[from] TooOld),
-    /// It is none.
+    TooOld(#[from] ReleaseTooOldError),
+    /// The bytes are not a valid catalog.
     #[error("failed to decode the catalog")]
     Unreadable(#[from] CodecError),
 }
 
-/// What was waited for did not come.
+/// The catalog did not reach the expected state in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the catalog did not reach the expected state within {limit:?}; it is at revision {revision}")]
-pub struct TimedOut {
-    /// How long it was waited for.
+pub struct CatalogTimeoutError {
+    /// The timeout that elapsed.
     pub limit: Duration,
-    /// The revision at the end.
+    /// The catalog revision at the timeout.
     pub revision: u64,
 }
 
-// === impl OtherCluster ===
+// === impl WrongClusterError ===
 
-impl OtherCluster {
-    fn check(ours: u128, theirs: u128) -> Result<(), OtherCluster> {
-        if ours == theirs { Ok(()) } else { Err(OtherCluster { ours, theirs }) }
+impl WrongClusterError {
+    fn check(ours: u128, theirs: u128) -> Result<(), WrongClusterError> {
+        if ours == theirs { Ok(()) } else { Err(WrongClusterError { ours, theirs }) }
     }
 }
 
@@ -100,96 +102,96 @@ impl Default for CatalogCache {
 }
 
 impl CatalogCache {
-    /// Knows nothing yet: a catalog of revision 0.
+    /// Creates a cache with an empty catalog at revision 0.
     pub fn new() -> Self {
-        let known = Arc::new(CatalogSnapshot::default());
-        let views = VecDeque::from([Arc::clone(&known.view)]);
+        let snapshot = Arc::new(CatalogSnapshot::default());
+        let views = VecDeque::from([Arc::clone(&snapshot.view)]);
         Self {
             inner: Arc::new(Inner {
-                state: ArcSwap::from_pointee(State { known, views }),
-                taking: Mutex::default(),
+                state: ArcSwap::from_pointee(State { snapshot, views }),
+                update_lock: Mutex::default(),
                 revision: watch::Sender::new(0),
-                newer: Notify::new(),
+                updated: Notify::new(),
             }),
         }
     }
 
     /// The newest catalog that this process knows.
     pub fn get(&self) -> Arc<CatalogSnapshot> {
-        Arc::clone(&self.inner.state.load().known)
+        Arc::clone(&self.inner.state.load().snapshot)
     }
 
-    /// Reads a catalog that was stored or sent, and takes it if it is newer than the known one; says whether it was.
-    pub fn offer_encoded(&self, catalog: &[u8]) -> Result<bool, NotTaken> {
+    /// Decodes a catalog and passes it to [`CatalogCache::offer`].
+    pub fn offer_encoded(&self, catalog: &[u8]) -> Result<bool, OfferError> {
         match release::open_catalog(catalog) {
             Ok(catalog) => self.offer(catalog),
-            Err(NoCatalog::Unreadable(why)) => Err(why.into()),
-            Err(NoCatalog::TooOld(why)) => {
-                let _taking = self.inner.taking.lock();
-                Err(self.outlived(why).into())
+            Err(OpenCatalogError::Unreadable(error)) => Err(error.into()),
+            Err(OpenCatalogError::TooOld(error)) => {
+                let _guard = self.inner.update_lock.lock();
+                Err(self.mark_too_old(error).into())
             }
         }
     }
 
-    /// Takes a catalog if it is newer than the known one; says whether it was.
-    pub fn offer(&self, catalog: Catalog) -> Result<bool, NotTaken> {
-        let taking = self.inner.taking.lock();
+    /// Installs `catalog` if it is newer than the cached one, and returns whether it did.
+    pub fn offer(&self, catalog: Catalog) -> Result<bool, OfferError> {
+        let pinned_cluster = self.inner.update_lock.lock();
         let state = self.inner.state.load_full();
-        let known = &state.known;
-        let ours = taking.or(known.catalog.founding.as_ref().map(|founding| founding.cluster));
-        if let (Some(ours), Some(theirs)) = (ours, &catalog.founding) {
-            OtherCluster::check(ours, theirs.cluster)?;
+        let snapshot = &state.snapshot;
+        let ours = pinned_cluster.or(snapshot.catalog.bootstrap.as_ref().map(|bootstrap| bootstrap.cluster));
+        if let (Some(ours), Some(theirs)) = (ours, &catalog.bootstrap) {
+            WrongClusterError::check(ours, theirs.cluster)?;
         }
-        if let Err(why) = release::check(catalog.level) {
-            return Err(self.outlived(why).into());
+        if let Err(error) = release::check(catalog.level) {
+            return Err(self.mark_too_old(error).into());
         }
-        if catalog.revision <= known.catalog.revision {
+        if catalog.revision <= snapshot.catalog.revision {
             return Ok(false);
         }
         let revision = catalog.revision;
         let mut views = state.views.clone();
-        let view = if catalog.view_revision == known.view.revision {
-            Arc::clone(&known.view)
+        let view = if catalog.view_revision == snapshot.view.revision {
+            Arc::clone(&snapshot.view)
         } else {
-            let view = Arc::new(View::after(&catalog, &known.view));
+            let view = Arc::new(View::from_previous(&catalog, &snapshot.view));
             views.push_back(Arc::clone(&view));
-            while views.len() > VIEWS_KEPT {
+            while views.len() > MAX_VIEWS {
                 views.pop_front();
             }
             view
         };
-        let known = Arc::new(CatalogSnapshot { catalog, view, too_old: known.too_old });
-        self.inner.state.store(Arc::new(State { known, views }));
+        let snapshot = Arc::new(CatalogSnapshot { catalog, view, too_old: snapshot.too_old });
+        self.inner.state.store(Arc::new(State { snapshot, views }));
         self.inner.revision.send_replace(revision);
-        self.inner.newer.notify_waiters();
+        self.inner.updated.notify_waiters();
         Ok(true)
     }
 
-    /// Takes catalogs of this cluster alone from here on; refused if it has another one's already.
-    pub(crate) fn belong_to(&self, cluster: u128) -> Result<(), OtherCluster> {
-        let mut taking = self.inner.taking.lock();
-        if let Some(founding) = &self.get().catalog.founding {
-            OtherCluster::check(founding.cluster, cluster)?;
+    /// Accepts only this cluster's catalogs from now on. Fails if the cached catalog is from another cluster.
+    pub(crate) fn pin_cluster(&self, cluster: u128) -> Result<(), WrongClusterError> {
+        let mut pinned_cluster = self.inner.update_lock.lock();
+        if let Some(bootstrap) = &self.get().catalog.bootstrap {
+            WrongClusterError::check(bootstrap.cluster, cluster)?;
         }
-        *taking = Some(cluster);
+        *pinned_cluster = Some(cluster);
         Ok(())
     }
 
-    /// Notes that the cluster has gone on without this release; whoever holds `taking` calls it. Says so once.
-    fn outlived(&self, by: TooOld) -> TooOld {
+    /// Records that this release is too old for the cluster, and logs it once. The caller must hold `update_lock`.
+    fn mark_too_old(&self, too_old: ReleaseTooOldError) -> ReleaseTooOldError {
         let state = self.inner.state.load_full();
-        if state.known.too_old.is_none() {
-            error!("{by}");
-            let CatalogSnapshot { catalog, view, .. } = state.known.as_ref();
-            let known = CatalogSnapshot { catalog: catalog.clone(), view: Arc::clone(view), too_old: Some(by) };
-            self.inner.state.store(Arc::new(State { known: Arc::new(known), views: state.views.clone() }));
+        if state.snapshot.too_old.is_none() {
+            error!("{too_old}");
+            let CatalogSnapshot { catalog, view, .. } = state.snapshot.as_ref();
+            let snapshot = CatalogSnapshot { catalog: catalog.clone(), view: Arc::clone(view), too_old: Some(too_old) };
+            self.inner.state.store(Arc::new(State { snapshot: Arc::new(snapshot), views: state.views.clone() }));
             self.inner.revision.send_modify(|_| ());
         }
-        by
+        too_old
     }
 
-    /// Returns once the cluster has gone on without this release.
-    pub async fn too_old(&self) -> TooOld {
+    /// Waits until the cluster's feature level is too new for this release.
+    pub async fn wait_until_too_old(&self) -> ReleaseTooOldError {
         let mut changed = self.subscribe();
         loop {
             if let Some(too_old) = self.get().too_old {
@@ -199,48 +201,50 @@ impl CatalogCache {
         }
     }
 
-    /// The view of this revision, if it is one of the last few.
+    /// The view of this revision, if it is still retained.
     pub fn view(&self, revision: u64) -> Option<Arc<View>> {
         let state = self.inner.state.load();
         state.views.iter().rev().find(|view| view.revision == revision).cloned()
     }
 
-    /// Wakes when a newer catalog has been taken; its revision.
+    /// Returns a receiver that gets the revision of each newly installed catalog.
     pub fn subscribe(&self) -> watch::Receiver<u64> {
         self.inner.revision.subscribe()
     }
 
-    /// Waits until the catalog is as `f` wants it.
+    /// Waits up to `limit` for a catalog that satisfies `f`.
     pub async fn wait_for(
         &self,
         limit: Duration,
         f: impl Fn(&Catalog) -> bool,
-    ) -> Result<Arc<CatalogSnapshot>, TimedOut> {
+    ) -> Result<Arc<CatalogSnapshot>, CatalogTimeoutError> {
         let wait = async {
             loop {
-                let mut newer = std::pin::pin!(self.inner.newer.notified());
-                // From here on none is missed.
-                newer.as_mut().enable();
-                let known = self.get();
-                if f(&known.catalog) {
-                    return known;
+                let mut updated = std::pin::pin!(self.inner.updated.notified());
+                // Register before reading the catalog, so that no update is missed.
+                updated.as_mut().enable();
+                let snapshot = self.get();
+                if f(&snapshot.catalog) {
+                    return snapshot;
                 }
-                newer.await;
+                updated.await;
             }
         };
-        tokio::time::timeout(limit, wait).await.map_err(|_| TimedOut { limit, revision: self.get().catalog.revision })
+        tokio::time::timeout(limit, wait)
+            .await
+            .map_err(|_| CatalogTimeoutError { limit, revision: self.get().catalog.revision })
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use dnc_core::catalog::{Change, Founding, NewRegistry, NodeAddresses};
+    use dnc_core::catalog::{BootstrapConfig, Change, NewRegistry, NodeAddresses};
     use dnc_core::registry::RegistryKind;
 
-    fn founded(cluster: u128) -> Catalog {
+    fn bootstrapped(cluster: u128) -> Catalog {
         let mut catalog = Catalog::default();
-        catalog.apply(Change::Found(Founding {
+        catalog.apply(Change::Bootstrap(BootstrapConfig {
             cluster,
             log_key: [0; 32],
             shards: 16,
@@ -257,69 +261,69 @@ mod tests {
     }
 
     #[test]
-    fn only_a_newer_catalog_of_the_same_cluster_is_taken() {
+    fn accepts_only_newer_catalogs_of_same_cluster() {
         let cache = CatalogCache::new();
-        let first = founded(7);
+        let first = bootstrapped(7);
         let second = with_registry(&first, "tx");
         assert_eq!(cache.offer(second.clone()).ok(), Some(true));
         assert_eq!(cache.offer(first).ok(), Some(false));
         assert_eq!(cache.offer(second.clone()).ok(), Some(false));
         assert_eq!(cache.offer(Catalog::default()).ok(), Some(false));
-        let other = with_registry(&with_registry(&founded(8), "a"), "b");
-        let refused = cache.offer(other);
-        assert!(matches!(refused, Err(NotTaken::OtherCluster(OtherCluster { ours: 7, theirs: 8 }))));
+        let other = with_registry(&with_registry(&bootstrapped(8), "a"), "b");
+        let result = cache.offer(other);
+        assert!(matches!(result, Err(OfferError::OtherCluster(WrongClusterError { ours: 7, theirs: 8 }))));
         assert_eq!(cache.get().catalog, second);
     }
 
     #[tokio::test]
-    async fn a_catalog_that_is_not_for_this_release_is_not_taken_and_that_is_not_forgotten() {
+    async fn unsupported_level_is_rejected_and_too_old_stays_set() {
         let cache = CatalogCache::new();
-        cache.offer(founded(7)).expect("ours");
-        let next = with_registry(&founded(7), "tx");
+        cache.offer(bootstrapped(7)).expect("the catalog should be accepted");
+        let next = with_registry(&bootstrapped(7), "tx");
         let newer = Catalog { level: release::LEVEL + 1, ..next.clone() };
         for _ in 0..2 {
-            assert!(matches!(cache.offer_encoded(&dnc_core::codec::encode(&newer)), Err(NotTaken::TooOld(_))));
+            assert!(matches!(cache.offer_encoded(&dnc_core::codec::encode(&newer)), Err(OfferError::TooOld(_))));
         }
-        assert_eq!(cache.too_old().await, TooOld { cluster: release::LEVEL + 1 });
+        assert_eq!(cache.wait_until_too_old().await, ReleaseTooOldError { cluster: release::LEVEL + 1 });
         assert_eq!(cache.get().catalog.revision, 1);
         assert_eq!(cache.offer(next).ok(), Some(true));
         assert!(cache.get().too_old.is_some());
-        let foreign = Catalog { level: 9, ..founded(8) };
+        let foreign = Catalog { level: 9, ..bootstrapped(8) };
         assert!(
-            matches!(cache.offer(foreign), Err(NotTaken::OtherCluster(_))),
-            "what another cluster is does not count"
+            matches!(cache.offer(foreign), Err(OfferError::OtherCluster(_))),
+            "another cluster's feature level should be ignored"
         );
     }
 
     #[test]
-    fn the_last_eight_views_are_kept_and_no_more() {
+    fn retains_only_last_eight_views() {
         let cache = CatalogCache::new();
-        let mut catalog = founded(7);
-        cache.offer(catalog.clone()).expect("ours");
-        for at in 0..10 {
-            catalog = with_registry(&catalog, &format!("r{at}"));
-            cache.offer(catalog.clone()).expect("ours");
+        let mut catalog = bootstrapped(7);
+        cache.offer(catalog.clone()).expect("the catalog should be accepted");
+        for i in 0..10 {
+            catalog = with_registry(&catalog, &format!("r{i}"));
+            cache.offer(catalog.clone()).expect("the catalog should be accepted");
         }
-        // Revision 1 is the founding, 11 the last registry.
+        // Revision 1 is the bootstrap, and 11 is the last registry.
         assert!(cache.view(3).is_none());
         for revision in 4..=11 {
-            let view = cache.view(revision).expect("kept");
+            let view = cache.view(revision).expect("the view should be retained");
             assert_eq!(view.revision, revision);
             assert_eq!(view.registries.len() as u64, revision - 1);
         }
     }
 
     #[test]
-    fn a_change_that_judges_nothing_keeps_the_view() {
+    fn change_irrelevant_to_checks_reuses_view() {
         let cache = CatalogCache::new();
-        let mut catalog = founded(7);
-        cache.offer(catalog.clone()).expect("ours");
+        let mut catalog = bootstrapped(7);
+        cache.offer(catalog.clone()).expect("the catalog should be accepted");
         let before = cache.get();
         catalog.apply(Change::RegisterNode {
             incarnation: 1,
             addresses: NodeAddresses { service: "a:1".into(), raft: "a:2".into() },
             zone: String::new(),
-            runs: Default::default(),
+            release: Default::default(),
         });
         assert_eq!(cache.offer(catalog).ok(), Some(true));
         let after = cache.get();
@@ -328,21 +332,21 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn waiting_ends_when_the_catalog_fits_or_the_limit_is_reached() {
+    async fn wait_for_returns_on_match_or_timeout() {
         let cache = CatalogCache::new();
-        let waiting = tokio::spawn({
+        let waiter = tokio::spawn({
             let cache = cache.clone();
             async move {
                 let limit = Duration::from_secs(10);
-                cache.wait_for(limit, |c| c.founding.is_some()).await
+                cache.wait_for(limit, |c| c.bootstrap.is_some()).await
             }
         });
         tokio::task::yield_now().await;
-        cache.offer(founded(7)).expect("ours");
-        let known = waiting.await.expect("no panic").expect("in time");
-        assert_eq!(known.catalog.revision, 1);
+        cache.offer(bootstrapped(7)).expect("the catalog should be accepted");
+        let snapshot = waiter.await.expect("no panic").expect("in time");
+        assert_eq!(snapshot.catalog.revision, 1);
         let limit = Duration::from_millis(10);
         let error = cache.wait_for(limit, |c| c.revision > 1).await;
-        assert_eq!(error.expect_err("does not come"), TimedOut { limit, revision: 1 });
+        assert_eq!(error.expect_err("the wait should time out"), CatalogTimeoutError { limit, revision: 1 });
     }
 }

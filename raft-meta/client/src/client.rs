@@ -1,4 +1,5 @@
-//! The caller's side of the meta service: finds the leader, and asks again until it has an answer.
+//! The client of the meta group, the Raft group of voters that stores the catalog. It finds the leader and retries
+//! until it gets a decision.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -28,43 +29,44 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status, Streaming};
 use tracing::warn;
 
-use crate::discovery::{DiscoveryReply, SeveralClusters, choose};
+use crate::discovery::{AmbiguousClusterError, DiscoveryReply, choose};
 
-/// Time to open a connection.
-const CONNECT: Duration = Duration::from_secs(1);
-/// A connection is asked this often whether it lives, and has as long to answer.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// The interval and the timeout of HTTP/2 keepalive pings.
 const KEEPALIVE: Duration = Duration::from_secs(2);
-/// One attempt to propose: an election takes up to two seconds, and the next voter may know its outcome sooner.
-const ATTEMPT: Duration = Duration::from_secs(2);
-/// The same to have a voter come or go: the leader looks at all of them first, and waits until it has heard, or not heard, of each.
-const CHANGE_VOTER: Duration = Duration::from_secs(5);
-/// Time for a voter to say how all of them stand: it gives each a second.
-const LOOK: Duration = Duration::from_secs(2);
-/// Time for a voter to say which cluster it belongs to.
-const HELLO: Duration = Duration::from_secs(1);
-/// That too few voters say so is told, once, when it has been so for this long.
-const COMPLAIN: Duration = Duration::from_secs(10);
-/// Time for the others once enough of them have.
-const REST: Duration = Duration::from_millis(100);
-/// Time to open a watch, up to the first sign that the voter serves it.
-const OPEN_WATCH: Duration = Duration::from_secs(2);
-/// Largest encoded catalog or change that crosses the network, in bytes: as much as the codec reads.
+/// The timeout of one proposal attempt. An election takes up to 2 seconds, and another voter may learn its outcome
+/// sooner.
+const PROPOSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The attempt timeout for a membership change. It is longer, because the leader first waits for each voter to respond
+/// or time out.
+const CHANGE_VOTER_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout of the `Voters` RPC, in which the queried voter waits up to 1 second for each peer.
+const VOTERS_TIMEOUT: Duration = Duration::from_secs(2);
+/// The timeout for querying a voter's cluster ID.
+const HELLO_TIMEOUT: Duration = Duration::from_secs(1);
+/// Discovery logs one warning if too few voters have responded after this time.
+const DISCOVERY_WARN_AFTER: Duration = Duration::from_secs(10);
+/// How long discovery waits for the remaining voters once enough have responded.
+const DISCOVERY_GRACE_PERIOD: Duration = Duration::from_millis(100);
+/// The timeout for a voter to accept a watch.
+const OPEN_WATCH_TIMEOUT: Duration = Duration::from_secs(2);
+/// The size limit of an encoded catalog or change, equal to the codec's limit.
 const MAX_MESSAGE_BYTES: usize = 64 << 20;
-/// Connections kept, hinted leaders included.
+/// The limit of cached connections, including those opened for leader hints.
 const MAX_CHANNELS: usize = 32;
 
-/// What is to become of a voter.
+/// A change to one voter's membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum VoterChange {
-    /// It belongs to the group from now on.
+    /// Adds the voter to the group.
     Add,
-    /// It has lost its data folder, and begins anew with another one.
+    /// Readmits a voter that lost its data directory and has a new one.
     Replace,
-    /// The group goes on without it.
+    /// Removes the voter from the group.
     Remove,
 }
 
-/// Speaks to the meta group. Clones share connections, the last known leader and the cluster's id.
+/// A client of the meta group. Clones share connections, the last known leader and the cluster ID.
 #[derive(Clone)]
 pub struct MetaClient {
     inner: Arc<Inner>,
@@ -78,204 +80,209 @@ struct Inner {
 
 #[derive(Default)]
 struct State {
-    /// Connections by address, opened at first use and again whenever they break.
+    /// Connections by address. They connect on first use and reconnect after a failure.
     channels: HashMap<String, Channel>,
-    /// Who answered as leader last.
+    /// The address of the last known leader.
     leader: Option<String>,
     /// The cluster that this process belongs to.
     cluster: Option<u128>,
-    /// Where this process serves callers, if it is a router, and what tells how far its clock is off.
+    /// If this process is a router: its gRPC address, and a function that returns its clock offset in milliseconds.
     router: Option<(String, fn() -> i64)>,
 }
 
-/// No decision.
+/// Why a proposal got no decision.
 #[derive(Debug, thiserror::Error)]
 pub enum ProposeError {
-    /// No voter gave an answer in time. The change may be made, now or later, or never; it is safe to propose it again.
-    #[error("the meta group did not respond within {limit:?}; last error: {last}")]
+    /// No voter returned a decision in time. The change may have been applied or may still be. It is safe to propose it
+    /// again.
+    #[error("the meta group did not respond within {limit:?}; last error: {last_error}")]
     TimedOut {
-        /// How long it was tried.
+        /// The total timeout.
         limit: Duration,
-        /// What the last attempt ended with.
-        last: String,
+        /// The error of the last attempt.
+        last_error: String,
     },
-    /// Asking again cannot help: the change is not one, or the voter belongs to another cluster. Surely not done.
+    /// The change is invalid, or the voter belongs to another cluster. It was not applied, and a retry cannot help.
     #[error("the meta group rejected the change: {0}")]
     Rejected(String),
 }
 
-/// What only the leader does.
+/// A request that only the leader can serve.
 enum LeaderRequest {
     /// An encoded change.
     Change(Vec<u8>),
-    /// Have this voter come or go.
+    /// A membership change for the voter with this ID.
     Voter(u64, VoterChange),
 }
 
-/// How one attempt ended without a decision.
-enum Attempt {
-    /// Ask this voter, or another one if it is not known.
+enum AttemptError {
+    /// The voter is not the leader. Contains the leader's address, if known.
     NotLeader(Option<String>),
-    /// Ask another one.
+    /// A transient failure. Another voter may succeed.
     Failed(String),
-    /// It refuses this process: it is another cluster's, or of another time.
-    Refused(String),
-    /// Ask nobody.
+    /// The voter denies this process, for example because its cluster or protocol version differs.
+    Denied(String),
+    /// The request is invalid, so every voter would reject it.
     Rejected(String),
 }
 
 // === impl MetaClient ===
 
 impl MetaClient {
-    /// A client of the voters that serve at these addresses, each `host:port`, in the clear. Connects when it is used.
+    /// Creates a plaintext client for the voters at these `host:port` addresses. It connects on first use.
     pub fn new(addresses: Vec<String>) -> Self {
-        Self::over(Tls::clear(), addresses)
+        Self::with_tls(Tls::plaintext(), addresses)
     }
 
-    /// The same over connections that are secured like this.
-    pub fn over(tls: Tls, addresses: Vec<String>) -> Self {
+    /// Like [`MetaClient::new`], with this TLS configuration.
+    pub fn with_tls(tls: Tls, addresses: Vec<String>) -> Self {
         Self { inner: Arc::new(Inner { addresses, tls, state: Mutex::default() }) }
     }
 
-    /// How this process secures its connections.
+    /// The TLS configuration of this process.
     pub fn tls(&self) -> &Tls {
         &self.inner.tls
     }
 
-    /// The voters' addresses as they were given.
+    /// The configured voter addresses.
     pub fn addresses(&self) -> &[String] {
         &self.inner.addresses
     }
 
-    /// Names the cluster in every call from here on, so that voters of another one refuse it.
+    /// Sends this cluster ID with all later requests, so that voters of another cluster reject them.
     pub fn set_cluster(&self, cluster: u128) {
         self.inner.state.lock().cluster = Some(cluster);
     }
 
-    /// The cluster that calls name.
+    /// The cluster ID that requests carry, if set.
     pub fn cluster(&self) -> Option<u128> {
         self.inner.state.lock().cluster
     }
 
-    /// Says from here on that this process is a router, where it serves gRPC, and how far its clock is off, in milliseconds.
-    pub fn set_router(&self, address: &str, clock_off_ms: fn() -> i64) {
-        self.inner.state.lock().router = Some((address.to_owned(), clock_off_ms));
+    /// Identifies this process as a router in later watches, with its gRPC address and clock offset.
+    pub fn set_router(&self, address: &str, clock_offset_ms: fn() -> i64) {
+        self.inner.state.lock().router = Some((address.to_owned(), clock_offset_ms));
     }
 
-    /// Proposes a change until it is decided or the limit has passed. Changes are safe to repeat, so an unknown outcome is asked again.
+    /// Proposes a change, retrying for up to `limit`. Changes are idempotent, so an unknown outcome is also retried.
     pub async fn propose(&self, change: &Change, limit: Duration) -> Result<Decision, ProposeError> {
-        self.ask_leader(&LeaderRequest::Change(codec::encode(change)), limit).await
+        self.call_leader(&LeaderRequest::Change(codec::encode(change)), limit).await
     }
 
-    /// Has a voter taken in, taken in again with another data folder, or let go. Safe to repeat.
+    /// Adds, replaces or removes a voter. Idempotent.
     pub async fn change_voter(
         &self,
         voter: u64,
         change: VoterChange,
         limit: Duration,
     ) -> Result<Decision, ProposeError> {
-        self.ask_leader(&LeaderRequest::Voter(voter, change), limit).await
+        self.call_leader(&LeaderRequest::Voter(voter, change), limit).await
     }
 
-    /// The cluster that most of the addresses lead to, and those that lead elsewhere. Asks until enough of them answer.
-    pub(crate) async fn find_cluster(&self) -> Result<(ClusterId, BTreeMap<String, ClusterId>), SeveralClusters> {
+    /// Returns the cluster that a majority of the addresses point to, and the addresses that point to other clusters.
+    /// Retries until enough voters respond.
+    pub(crate) async fn find_cluster(&self) -> Result<(ClusterId, BTreeMap<String, ClusterId>), AmbiguousClusterError> {
         let mut backoff = RetryPolicy::jittered(Duration::from_millis(50), Duration::from_secs(2)).backoff();
-        let (began, mut told) = (Instant::now(), false);
+        let (started, mut warned) = (Instant::now(), false);
         loop {
             let addresses = self.inner.addresses.iter();
-            let mut asked: FuturesUnordered<_> = addresses.map(|address| self.said(address)).collect();
-            let mut said = BTreeMap::new();
-            while let Some(answer) = asked.next().await {
-                said.extend(answer);
-                // Who is silent holds nobody up.
-                let Some(cluster) = choose(&self.inner.addresses, &said)? else { continue };
-                let rest = async {
-                    while let Some(answer) = asked.next().await {
-                        said.extend(answer);
+            let mut pending: FuturesUnordered<_> = addresses.map(|address| self.query_cluster(address)).collect();
+            let mut replies = BTreeMap::new();
+            while let Some(responded) = pending.next().await {
+                replies.extend(responded);
+                // Decide as early as possible, without waiting for unreachable voters.
+                let Some(cluster) = choose(&self.inner.addresses, &replies)? else { continue };
+                let stragglers = async {
+                    while let Some(responded) = pending.next().await {
+                        replies.extend(responded);
                     }
                 };
-                let _ = timeout(REST, rest).await;
-                let others = said.into_iter().map(|(address, said)| (address, said.cluster));
+                let _ = timeout(DISCOVERY_GRACE_PERIOD, stragglers).await;
+                let others = replies.into_iter().map(|(address, replies)| (address, replies.cluster));
                 return Ok((cluster, others.filter(|(_, theirs)| *theirs != cluster).collect()));
             }
-            if !told && began.elapsed() >= COMPLAIN {
-                let (of, answer) = (self.inner.addresses.len(), said.keys());
+            if !warned && started.elapsed() >= DISCOVERY_WARN_AFTER {
+                let (total, responded) = (self.inner.addresses.len(), replies.keys());
                 warn!(
-                    ?answer,
-                    of,
+                    answer = ?responded,
+                    of = total,
                     "too few meta voters are reachable to determine which cluster this process belongs to; check \
                      that the configured voter addresses are current"
                 );
-                told = true;
+                warned = true;
             }
             sleep(backoff.next_delay()).await;
         }
     }
 
-    /// What the voter at an address says of its cluster; none if it does not answer, or has none yet.
-    async fn said(&self, address: &str) -> Option<(String, DiscoveryReply)> {
+    /// Queries a voter for its cluster. `None` if it does not respond or has no cluster yet.
+    async fn query_cluster(&self, address: &str) -> Option<(String, DiscoveryReply)> {
         let mut service = self.service(address).ok()?;
-        let answer =
-            timeout(HELLO, service.hello(self.request(HelloRequest::default()))).await.ok()?.ok()?.into_inner();
-        Some((address.to_owned(), DiscoveryReply { cluster: answer.cluster.parse().ok()?, others: answer.addresses }))
+        let reply =
+            timeout(HELLO_TIMEOUT, service.hello(self.request(HelloRequest::default()))).await.ok()?.ok()?.into_inner();
+        Some((address.to_owned(), DiscoveryReply { cluster: reply.cluster.parse().ok()?, peers: reply.addresses }))
     }
 
-    /// How the voters stand: by the word of the one that leads, or else of one that knows who does, or of whichever answers.
+    /// Returns the status of all voters. Prefers the leader's report, then that of a voter that knows the leader, then
+    /// any other.
     pub async fn voters(&self) -> Result<VotersResponse, String> {
         if self.inner.addresses.is_empty() {
             return Err("no meta voter is configured".into());
         }
-        let asked = self.inner.addresses.iter().map(|address| async move {
+        let requests = self.inner.addresses.iter().map(|address| async move {
             let mut service = self.service(address)?;
-            let answer = timeout(LOOK, service.voters(self.request(VotersRequest {}))).await;
-            match answer {
+            let reply = timeout(VOTERS_TIMEOUT, service.voters(self.request(VotersRequest {}))).await;
+            match reply {
                 Ok(Ok(response)) => Ok((response.into_inner(), self.round_trip_us(address).await)),
                 Ok(Err(status)) => Err(format!("{address}: {}", describe(&status))),
                 Err(_) => Err(format!("{address}: request timed out")),
             }
         });
-        let (told, silent): (Vec<_>, Vec<_>) = join_all(asked).await.into_iter().partition(Result::is_ok);
-        let round_trips: HashMap<u64, u64> = told.iter().flatten().map(|(told, took)| (told.voter, *took)).collect();
-        let told = told.into_iter().flatten().map(|(told, _)| told);
-        let best = told.max_by_key(|told| (told.leader == told.voter, told.leader > 0));
-        let mut best = best.ok_or_else(|| silent.into_iter().filter_map(Result::err).collect::<Vec<_>>().join("; "))?;
-        for seen in &mut best.voters {
-            seen.round_trip_us = round_trips.get(&seen.voter).copied().unwrap_or(0);
+        let (reported, errors): (Vec<_>, Vec<_>) = join_all(requests).await.into_iter().partition(Result::is_ok);
+        let round_trips: HashMap<u64, u64> =
+            reported.iter().flatten().map(|(reported, latency_us)| (reported.voter, *latency_us)).collect();
+        let reported = reported.into_iter().flatten().map(|(reported, _)| reported);
+        let best = reported.max_by_key(|reported| (reported.leader == reported.voter, reported.leader > 0));
+        let mut best = best.ok_or_else(|| errors.into_iter().filter_map(Result::err).collect::<Vec<_>>().join("; "))?;
+        for status in &mut best.voters {
+            status.round_trip_us = round_trips.get(&status.voter).copied().unwrap_or(0);
         }
         Ok(best)
     }
 
-    /// How long a voter takes to answer what it need not ask the others for; 0 if it does not.
+    /// Measures the round trip of a request that a voter serves locally. 0 if it does not respond.
     async fn round_trip_us(&self, address: &str) -> u64 {
-        let began = Instant::now();
-        self.said(address).await.map_or(0, |_| u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX))
+        let started = Instant::now();
+        self.query_cluster(address)
+            .await
+            .map_or(0, |_| u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX))
     }
 
-    /// Asks until the leader has decided or the limit has passed.
-    async fn ask_leader(&self, asked: &LeaderRequest, limit: Duration) -> Result<Decision, ProposeError> {
+    /// Retries until the leader returns a decision or `limit` elapses.
+    async fn call_leader(&self, request: &LeaderRequest, limit: Duration) -> Result<Decision, ProposeError> {
         let deadline = Instant::now() + limit;
         let mut backoff = RetryPolicy::jittered(Duration::from_millis(20), Duration::from_millis(500)).backoff();
-        // The next to ask is the last of the list; whoever was asked in vain goes to its front.
-        let mut order = self.shuffled();
+        // The next address is popped from the end of the list, and a failed one moves to the front.
+        let mut order = self.shuffled_addresses();
         if let Some(leader) = self.inner.state.lock().leader.clone() {
             prefer(&mut order, leader);
         }
-        let mut last = String::from("no meta voter is configured");
-        let mut followed = false;
+        let mut last_error = String::from("no meta voter is configured");
+        let mut followed_hint = false;
         while let Some(address) = order.pop() {
             let mut hint = None;
-            match self.attempt(&address, asked, deadline).await {
+            match self.attempt(&address, request, deadline).await {
                 Ok(decision) => {
                     self.inner.state.lock().leader = Some(address);
                     return Ok(decision);
                 }
-                Err(Attempt::Rejected(why)) => return Err(ProposeError::Rejected(why)),
-                // One address may be wrong among several.
-                Err(Attempt::Refused(why)) if order.is_empty() => return Err(ProposeError::Rejected(why)),
-                Err(Attempt::Refused(_)) => continue,
-                Err(Attempt::Failed(why)) => last = format!("{address}: {why}"),
-                Err(Attempt::NotLeader(leader)) => {
-                    last = match &leader {
+                Err(AttemptError::Rejected(reason)) => return Err(ProposeError::Rejected(reason)),
+                // A single address may be misconfigured, so fail only when none remain.
+                Err(AttemptError::Denied(reason)) if order.is_empty() => return Err(ProposeError::Rejected(reason)),
+                Err(AttemptError::Denied(_)) => continue,
+                Err(AttemptError::Failed(reason)) => last_error = format!("{address}: {reason}"),
+                Err(AttemptError::NotLeader(leader)) => {
+                    last_error = match &leader {
                         Some(leader) => format!("{address}: the leader is {leader}"),
                         None => format!("{address}: no known leader"),
                     };
@@ -283,9 +290,10 @@ impl MetaClient {
                 }
             }
             order.insert(0, address);
-            // A hint is followed at once, but not twice in a row: two voters that hint at each other must not make us spin.
-            let pause = if hint.is_some() && !followed { Duration::ZERO } else { backoff.next_delay() };
-            followed = hint.is_some();
+            // Follow a leader hint immediately, but not twice in a row, or 2 voters that point to each other would
+            // cause a busy loop.
+            let pause = if hint.is_some() && !followed_hint { Duration::ZERO } else { backoff.next_delay() };
+            followed_hint = hint.is_some();
             if let Some(leader) = hint {
                 prefer(&mut order, leader);
             }
@@ -295,18 +303,24 @@ impl MetaClient {
             }
             sleep_until(next).await;
         }
-        Err(ProposeError::TimedOut { limit, last })
+        Err(ProposeError::TimedOut { limit, last_error })
     }
 
-    /// Asks one voter once.
-    async fn attempt(&self, address: &str, asked: &LeaderRequest, deadline: Instant) -> Result<Decision, Attempt> {
-        let attempt = if matches!(asked, LeaderRequest::Change(_)) { ATTEMPT } else { CHANGE_VOTER };
-        let until = deadline.min(Instant::now() + attempt);
-        let limit = until.saturating_duration_since(Instant::now());
+    /// Sends the request to one voter, without retries.
+    async fn attempt(
+        &self,
+        address: &str,
+        request: &LeaderRequest,
+        deadline: Instant,
+    ) -> Result<Decision, AttemptError> {
+        let attempt_timeout =
+            if matches!(request, LeaderRequest::Change(_)) { PROPOSE_TIMEOUT } else { CHANGE_VOTER_TIMEOUT };
+        let attempt_deadline = deadline.min(Instant::now() + attempt_timeout);
+        let limit = attempt_deadline.saturating_duration_since(Instant::now());
         let limit_ms = u32::try_from(limit.as_millis()).unwrap_or(u32::MAX);
-        let mut service = self.service(address).map_err(Attempt::Failed)?;
-        let answer = async {
-            match asked {
+        let mut service = self.service(address).map_err(AttemptError::Failed)?;
+        let call = async {
+            match request {
                 LeaderRequest::Change(change) => {
                     service.propose(self.request(ProposeRequest { change: change.clone(), limit_ms })).await
                 }
@@ -321,45 +335,45 @@ impl MetaClient {
                 }
             }
         };
-        let response = timeout_at(until, answer)
+        let response = timeout_at(attempt_deadline, call)
             .await
-            .map_err(|_| Attempt::Failed("request timed out".into()))?
+            .map_err(|_| AttemptError::Failed("request timed out".into()))?
             .map_err(|status| match status.code() {
-                Code::FailedPrecondition | Code::PermissionDenied => Attempt::Refused(status.message().to_owned()),
-                Code::InvalidArgument => Attempt::Rejected(status.message().to_owned()),
-                _ => Attempt::Failed(describe(&status)),
+                Code::FailedPrecondition | Code::PermissionDenied => AttemptError::Denied(status.message().to_owned()),
+                Code::InvalidArgument => AttemptError::Rejected(status.message().to_owned()),
+                _ => AttemptError::Failed(describe(&status)),
             })?;
         match response.into_inner().outcome {
             Some(Outcome::Decision(decision)) => codec::decode(&decision)
-                .map_err(|error| Attempt::Failed(format!("failed to decode the decision: {error}"))),
-            Some(Outcome::NotLeader(leader)) => Err(Attempt::NotLeader(Some(leader).filter(|l| !l.is_empty()))),
-            Some(Outcome::Unknown(why)) => Err(Attempt::Failed(format!("outcome unknown: {why}"))),
-            None => Err(Attempt::Failed("the response has no outcome".into())),
+                .map_err(|error| AttemptError::Failed(format!("failed to decode the decision: {error}"))),
+            Some(Outcome::NotLeader(leader)) => Err(AttemptError::NotLeader(Some(leader).filter(|l| !l.is_empty()))),
+            Some(Outcome::Unknown(reason)) => Err(AttemptError::Failed(format!("outcome unknown: {reason}"))),
+            None => Err(AttemptError::Failed("the response has no outcome".into())),
         }
     }
 
-    /// Opens a voter's watch, for a caller that has `revision`.
+    /// Opens a watch on a voter for the changes after `revision`.
     pub(crate) async fn watch(&self, address: &str, revision: u64) -> Result<Streaming<WatchEvent>, Status> {
         let cluster = self.cluster().map_or(String::new(), cluster_text);
-        let ours = || Some(release_message(&Release::ours()));
+        let ours = || Some(release_to_proto(&Release::current()));
         let router = self.inner.state.lock().router.clone();
-        let router = router.map(|(address, off)| Router {
+        let router = router.map(|(address, clock_offset_ms)| Router {
             address,
             runs: ours(),
             ago_ms: 0,
-            clock_off_ms: off(),
-            certificate_ends_ms: self.inner.tls.ends_ms(),
+            clock_off_ms: clock_offset_ms(),
+            certificate_ends_ms: self.inner.tls.expires_at_ms(),
         });
         let request = self.request(WatchRequest { revision, cluster, router });
         let mut service = self.service(address).map_err(Status::unavailable)?;
-        let response = timeout(OPEN_WATCH, service.watch(request))
+        let response = timeout(OPEN_WATCH_TIMEOUT, service.watch(request))
             .await
             .map_err(|_| Status::deadline_exceeded("request timed out"))??;
         Ok(response.into_inner())
     }
 
-    /// The voters' addresses in a random order, so that callers spread over them.
-    pub(crate) fn shuffled(&self) -> Vec<String> {
+    /// The voters' addresses in random order, to spread clients across them.
+    pub(crate) fn shuffled_addresses(&self) -> Vec<String> {
         let mut addresses = self.inner.addresses.clone();
         addresses.shuffle(&mut rand::rng());
         addresses
@@ -367,8 +381,8 @@ impl MetaClient {
 
     fn request<T>(&self, message: T) -> Request<T> {
         let mut request = Request::new(message);
-        let speaks = ProtocolVersions::OURS.to_string().parse().expect("two numbers are a metadata value");
-        request.metadata_mut().insert(PROTOCOL_KEY, speaks);
+        let versions = ProtocolVersions::OURS.to_string().parse().expect("a version range is a valid metadata value");
+        request.metadata_mut().insert(PROTOCOL_KEY, versions);
         if let Some(cluster) = self.cluster() {
             let value = cluster_text(cluster).parse().expect("hexadecimal digits are a metadata value");
             request.metadata_mut().insert(CLUSTER_KEY, value);
@@ -392,18 +406,19 @@ impl MetaClient {
     }
 }
 
-/// Puts a voter where it is asked next.
+/// Moves `leader` to the end of `order`, so that it is tried next.
 fn prefer(order: &mut Vec<String>, leader: String) {
     order.retain(|other| *other != leader);
     order.push(leader);
 }
 
-/// A connection to a voter that opens at first use and again whenever it breaks; the name is resolved anew each time.
+/// Returns a channel to a voter. It connects on first use and reconnects after a failure, resolving the host name each
+/// time.
 pub fn channel(tls: &Tls, address: &str) -> Result<Channel, String> {
     let endpoint =
         Endpoint::from_shared(format!("http://{address}")).map_err(|_| format!("{address:?} is not host:port"))?;
     let endpoint = endpoint
-        .connect_timeout(CONNECT)
+        .connect_timeout(CONNECT_TIMEOUT)
         .tcp_nodelay(true)
         .http2_keep_alive_interval(KEEPALIVE)
         .keep_alive_timeout(KEEPALIVE)
@@ -411,17 +426,17 @@ pub fn channel(tls: &Tls, address: &str) -> Result<Channel, String> {
     Ok(tls.channel(&endpoint, Role::Meta))
 }
 
-/// A cluster's id as it is written on the wire.
+/// Formats a cluster ID for the wire, as 32 hexadecimal digits.
 pub fn cluster_text(cluster: u128) -> String {
     format!("{cluster:032x}")
 }
 
-/// A release as messages have it.
-pub fn release_message(release: &Release) -> internal::Release {
+/// Converts a release to its protobuf message.
+pub fn release_to_proto(release: &Release) -> internal::Release {
     internal::Release { version: release.version.clone(), level: release.level }
 }
 
-/// A status in a few words: its `Display` also prints metadata, which nobody reads.
+/// Formats a status's code and message, without the metadata that its `Display` includes.
 pub fn describe(status: &Status) -> String {
     match status.message() {
         "" => status.code().to_string(),

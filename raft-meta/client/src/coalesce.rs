@@ -1,12 +1,12 @@
-//! A connection whose writes wait for their turn, so that what many calls have to say goes in one packet.
+//! A connection wrapper that delays small writes by one scheduler turn, so that many responses share one packet.
 //!
-//! A thread of the runtime runs next whoever was woken last. Without this a connection writes as soon as the first of many answers is
-//! there, and again after each of the others: a system call for each, which costs more than most answers do. Here a small write
-//! first goes to the end of its thread's queue. Another thread that has nothing to do may take it from there, and then it is
-//! written at once, as if this were not here. A connection that is alone with its answer loses one turn.
+//! A tokio worker runs the most recently woken task next. A connection would therefore write after each response, and
+//! that system call costs more than most responses do. This wrapper first moves the task to the back of its worker's
+//! queue. If an idle worker steals it, the write happens immediately, as it would without the wrapper. A lone response
+//! is delayed by one turn.
 //!
-//! HTTP/2 hands payloads of 256 bytes and more over one by one. Where nothing between it and here holds them (the router's shortcut
-//! does), answers with much evidence are gathered less.
+//! The HTTP/2 layer writes payloads of 256 bytes or more individually. Unless a layer in between buffers them, as the
+//! router's fast path does, responses with much evidence are coalesced less.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -15,45 +15,45 @@ use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tonic::transport::server::Connected;
 
-/// A write of so many bytes is worth a system call of its own.
-const LARGE: usize = 8 << 10;
+/// A write of at least this size is worth its own system call.
+const LARGE_WRITE_BYTES: usize = 8 << 10;
 
-/// A connection that gathers what it writes.
+/// A connection that yields before each small write, so that its writer can batch more data.
 #[derive(Debug)]
 pub struct CoalescedWrites<S> {
     connection: S,
-    /// The others had their turn since the last write.
-    waited: bool,
+    /// Whether the task has yielded since the last write.
+    has_yielded: bool,
 }
 
 // === impl CoalescedWrites ===
 
 impl<S: AsyncWrite + Unpin> CoalescedWrites<S> {
-    /// Gathers what is written to this connection.
+    /// Wraps `connection`.
     pub fn new(connection: S) -> Self {
-        Self { connection, waited: false }
+        Self { connection, has_yielded: false }
     }
 
-    /// Lets the others have their turn once before each write that is not large.
-    fn poll_turn(&mut self, bytes: usize, context: &mut Context<'_>) -> Poll<()> {
-        if self.waited || bytes >= LARGE {
+    /// Yields to other tasks once before each small write.
+    fn poll_yield(&mut self, bytes: usize, context: &mut Context<'_>) -> Poll<()> {
+        if self.has_yielded || bytes >= LARGE_WRITE_BYTES {
             return Poll::Ready(());
         }
-        self.waited = true;
+        self.has_yielded = true;
         // A task that wakes itself goes to the end of the queue.
         context.waker().wake_by_ref();
         Poll::Pending
     }
 
-    fn poll_written(
+    fn poll_write_with(
         &mut self,
         bytes: usize,
         context: &mut Context<'_>,
         write: impl FnOnce(Pin<&mut S>, &mut Context<'_>) -> Poll<io::Result<usize>>,
     ) -> Poll<io::Result<usize>> {
-        ready!(self.poll_turn(bytes, context));
+        ready!(self.poll_yield(bytes, context));
         let written = ready!(write(Pin::new(&mut self.connection), context));
-        self.waited = false;
+        self.has_yielded = false;
         Poll::Ready(written)
     }
 }
@@ -78,7 +78,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for CoalescedWrites<S> {
 
 impl<S: AsyncWrite + Unpin> AsyncWrite for CoalescedWrites<S> {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        self.poll_written(bytes.len(), context, |connection, context| connection.poll_write(context, bytes))
+        self.poll_write_with(bytes.len(), context, |connection, context| connection.poll_write(context, bytes))
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -95,7 +95,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for CoalescedWrites<S> {
         buffers: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let bytes = buffers.iter().map(|buffer| buffer.len()).sum();
-        self.poll_written(bytes, context, |connection, context| connection.poll_write_vectored(context, buffers))
+        self.poll_write_with(bytes, context, |connection, context| connection.poll_write_vectored(context, buffers))
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -114,14 +114,13 @@ mod tests {
 
     use super::*;
 
-    /// Long enough for anything in memory.
-    const LONG: Duration = Duration::from_secs(10);
+    const TIMEOUT: Duration = Duration::from_secs(10);
 
-    /// What happens when others can run while so many bytes are written, twice, in one call or in several buffers.
-    async fn order(bytes: usize, vectored: bool) -> Vec<&'static str> {
+    /// Writes `bytes` bytes twice, each time while another task is runnable. Returns the order in which they ran.
+    async fn execution_order(bytes: usize, vectored: bool) -> Vec<&'static str> {
         let order = Arc::new(Mutex::new(Vec::new()));
         let (ours, mut theirs) = tokio::io::duplex(1 << 20);
-        let mut gathered = CoalescedWrites::new(ours);
+        let mut coalesced = CoalescedWrites::new(ours);
         let writes = tokio::spawn({
             let order = Arc::clone(&order);
             async move {
@@ -132,44 +131,47 @@ mod tests {
                     let written = match vectored {
                         true => {
                             let halves = text.split_at(bytes / 2);
-                            gathered.write_vectored(&[IoSlice::new(halves.0), IoSlice::new(halves.1)]).await
+                            coalesced.write_vectored(&[IoSlice::new(halves.0), IoSlice::new(halves.1)]).await
                         }
-                        false => gathered.write(&text).await,
+                        false => coalesced.write(&text).await,
                     };
-                    assert_eq!(written.expect("there is room"), bytes);
+                    assert_eq!(written.expect("the write should succeed"), bytes);
                     order.lock().push("written");
                 }
             }
         });
-        timeout(LONG, writes).await.expect("in time").expect("no panic");
+        timeout(TIMEOUT, writes).await.expect("in time").expect("no panic");
         let mut read = Vec::new();
-        timeout(LONG, theirs.read_to_end(&mut read)).await.expect("in time").expect("closed");
+        timeout(TIMEOUT, theirs.read_to_end(&mut read)).await.expect("in time").expect("closed");
         assert_eq!(read.len(), 2 * bytes);
         std::mem::take(&mut *order.lock())
     }
 
     #[tokio::test]
-    async fn a_small_write_lets_those_go_first_that_can_run_now() {
+    async fn small_write_yields_to_runnable_tasks() {
         for vectored in [false, true] {
-            assert_eq!(order(LARGE - 1, vectored).await, ["another answer", "written", "another answer", "written"]);
+            assert_eq!(
+                execution_order(LARGE_WRITE_BYTES - 1, vectored).await,
+                ["another answer", "written", "another answer", "written"]
+            );
         }
     }
 
     #[tokio::test]
-    async fn a_large_write_waits_for_nobody() {
+    async fn large_write_does_not_yield() {
         for vectored in [false, true] {
-            assert_eq!(order(LARGE, vectored).await[..2], ["written", "written"]);
+            assert_eq!(execution_order(LARGE_WRITE_BYTES, vectored).await[..2], ["written", "written"]);
         }
     }
 
     #[tokio::test]
-    async fn a_write_that_finds_no_room_goes_on_when_there_is_some() {
+    async fn blocked_write_resumes_when_buffer_drains() {
         let (ours, mut theirs) = tokio::io::duplex(4);
-        let mut gathered = CoalescedWrites::new(ours);
-        let written = tokio::spawn(async move { gathered.write_all(b"0123456789").await });
+        let mut coalesced = CoalescedWrites::new(ours);
+        let written = tokio::spawn(async move { coalesced.write_all(b"0123456789").await });
         let mut read = [0; 10];
-        timeout(LONG, theirs.read_exact(&mut read)).await.expect("in time").expect("all of it");
+        timeout(TIMEOUT, theirs.read_exact(&mut read)).await.expect("in time").expect("all bytes should arrive");
         assert_eq!(&read, b"0123456789");
-        timeout(LONG, written).await.expect("in time").expect("no panic").expect("no error");
+        timeout(TIMEOUT, written).await.expect("in time").expect("no panic").expect("no error");
     }
 }

@@ -1,63 +1,70 @@
-//! Which cluster a process belongs to that remembers none: the one that most of the addresses lead to that it was given.
+//! Chooses the cluster for a process that has no stored cluster ID: the one that a majority of its configured addresses
+//! point to.
 //!
-//! Addresses are typed by people. Some may lead to another cluster, whose catalog answers for other lists; while the right ones
-//! are silent that one would be all that is heard. So an address counts for a cluster if who answers there belongs to it, or
-//! if it is silent and who belongs to the cluster says that one of its own serves there.
+//! A mistyped address may point to another cluster, which has different lists. While the correct addresses are
+//! unreachable, it would be the only one to respond. So an address counts for a cluster only if the process there
+//! belongs to it, or if the address is unreachable and a member of the cluster lists it as a peer.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use dnc_proto::ClusterId;
 
-/// What was said at an address.
+/// The response from one configured address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiscoveryReply {
-    /// The cluster of who answers there.
+    /// The responder's cluster.
     pub cluster: ClusterId,
-    /// Where the others of that cluster serve who do the same.
-    pub others: Vec<String>,
+    /// The addresses of the responder's peers in the same role.
+    pub peers: Vec<String>,
 }
 
-/// The addresses lead to several clusters, and to none of them most.
+/// The addresses point to several clusters, and none has a majority.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "the voter addresses point to different clusters, and no cluster has a majority of them: {0}; configure the \
      addresses of one cluster"
 )]
-pub struct SeveralClusters(String);
+pub struct AmbiguousClusterError(String);
 
-/// The cluster that more than half of the given addresses lead to; none as long as that cannot be told.
-pub fn choose(given: &[String], said: &BTreeMap<String, DiscoveryReply>) -> Result<Option<ClusterId>, SeveralClusters> {
-    let given: BTreeSet<&String> = given.iter().collect();
-    let leads_to = |address: &&String| match said.get(*address) {
-        Some(said) => Some(said.cluster),
+/// Returns the cluster that more than half of the addresses point to, or `None` while that is still undetermined.
+pub fn choose(
+    configured: &[String],
+    reported: &BTreeMap<String, DiscoveryReply>,
+) -> Result<Option<ClusterId>, AmbiguousClusterError> {
+    let configured: BTreeSet<&String> = configured.iter().collect();
+    let cluster_at = |address: &&String| match reported.get(*address) {
+        Some(reported) => Some(reported.cluster),
         None => {
-            let mut named = said.values().filter(|said| said.others.contains(*address)).map(|said| said.cluster);
-            let first = named.next()?;
-            named.all(|other| other == first).then_some(first)
+            let mut claimants =
+                reported.values().filter(|reported| reported.peers.contains(*address)).map(|reported| reported.cluster);
+            let first = claimants.next()?;
+            claimants.all(|other| other == first).then_some(first)
         }
     };
-    let chosen = most(given.iter().filter_map(leads_to), given.len());
-    let answer = |cluster| said.values().filter(|said| said.cluster == cluster).count();
-    // Even if all that are silent belonged to it.
-    let has_no_chance = |one: &DiscoveryReply| (answer(one.cluster) + given.len() - said.len()) * 2 <= given.len();
-    if chosen.is_none() && !said.is_empty() && said.values().all(has_no_chance) {
-        return Err(SeveralClusters(named(said)));
+    let chosen = majority(configured.iter().filter_map(cluster_at), configured.len());
+    let reply_count = |cluster| reported.values().filter(|reported| reported.cluster == cluster).count();
+    // True if the cluster would lack a majority even with all unreachable addresses.
+    let cannot_win = |reply: &DiscoveryReply| {
+        (reply_count(reply.cluster) + configured.len() - reported.len()) * 2 <= configured.len()
+    };
+    if chosen.is_none() && !reported.is_empty() && reported.values().all(cannot_win) {
+        return Err(AmbiguousClusterError(format_replies(reported)));
     }
     Ok(chosen)
 }
 
-/// The cluster that more than half of so many voters name.
-pub fn most(named: impl Iterator<Item = ClusterId>, voters: usize) -> Option<ClusterId> {
+/// Returns the cluster that more than half of `voters` report, if any.
+pub fn majority(clusters: impl Iterator<Item = ClusterId>, voters: usize) -> Option<ClusterId> {
     let mut counts = BTreeMap::new();
-    for cluster in named {
+    for cluster in clusters {
         *counts.entry(cluster).or_insert(0) += 1;
     }
     counts.into_iter().find(|(_, count)| count * 2 > voters).map(|(cluster, _)| cluster)
 }
 
-fn named(said: &BTreeMap<String, DiscoveryReply>) -> String {
-    let named = said.iter().map(|(address, said)| format!("{address} to {}", said.cluster));
-    named.collect::<Vec<_>>().join(", ")
+fn format_replies(reported: &BTreeMap<String, DiscoveryReply>) -> String {
+    let entries = reported.iter().map(|(address, reported)| format!("{address} to {}", reported.cluster));
+    entries.collect::<Vec<_>>().join(", ")
 }
 
 #[cfg(test)]
@@ -66,35 +73,45 @@ mod tests {
 
     const ALL: [&str; 3] = ["a", "b", "c"];
 
-    fn chosen(given: &[&str], said: &[(&str, u128, &[&str])]) -> Result<Option<u128>, SeveralClusters> {
+    fn choose_from(
+        configured: &[&str],
+        reported: &[(&str, u128, &[&str])],
+    ) -> Result<Option<u128>, AmbiguousClusterError> {
         let text = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>();
-        let said = said.iter().map(|(address, cluster, others)| {
-            ((*address).to_owned(), DiscoveryReply { cluster: ClusterId(*cluster), others: text(others) })
+        let reported = reported.iter().map(|(address, cluster, peers)| {
+            ((*address).to_owned(), DiscoveryReply { cluster: ClusterId(*cluster), peers: text(peers) })
         });
-        Ok(choose(&text(given), &said.collect())?.map(|cluster| cluster.0))
+        Ok(choose(&text(configured), &reported.collect())?.map(|cluster| cluster.0))
     }
 
     #[test]
-    fn most_addresses_decide_and_one_wrong_one_changes_nothing() {
-        assert_eq!(chosen(&ALL, &[("a", 7, &[]), ("b", 8, &[]), ("c", 7, &[])]), Ok(Some(7)));
-        assert_eq!(chosen(&ALL, &[("a", 7, &[]), ("c", 7, &[])]), Ok(Some(7)));
-        assert_eq!(chosen(&["a"], &[("a", 7, &[])]), Ok(Some(7)));
-        assert_eq!(chosen(&["a", "a"], &[("a", 7, &[])]), Ok(Some(7)), "one that is given twice");
+    fn majority_wins_despite_one_wrong_address() {
+        assert_eq!(choose_from(&ALL, &[("a", 7, &[]), ("b", 8, &[]), ("c", 7, &[])]), Ok(Some(7)));
+        assert_eq!(choose_from(&ALL, &[("a", 7, &[]), ("c", 7, &[])]), Ok(Some(7)));
+        assert_eq!(choose_from(&["a"], &[("a", 7, &[])]), Ok(Some(7)));
+        assert_eq!(choose_from(&["a", "a"], &[("a", 7, &[])]), Ok(Some(7)), "a duplicate address counts once");
     }
 
     #[test]
-    fn who_answers_alone_is_believed_if_its_cluster_is_the_one_that_was_given() {
-        assert_eq!(chosen(&ALL, &[]), Ok(None));
-        assert_eq!(chosen(&ALL, &[("a", 7, &ALL)]), Ok(Some(7)), "the others are away");
-        assert_eq!(chosen(&ALL, &[("c", 8, &["c", "d", "e"])]), Ok(None), "a wrong one, and the right ones are away");
-        assert_eq!(chosen(&ALL, &[("b", 8, &ALL), ("c", 7, &ALL)]), Ok(None), "both claim the one that is silent");
+    fn lone_responder_wins_if_it_lists_configured_addresses() {
+        assert_eq!(choose_from(&ALL, &[]), Ok(None));
+        assert_eq!(choose_from(&ALL, &[("a", 7, &ALL)]), Ok(Some(7)), "the other voters are down");
+        assert_eq!(choose_from(&ALL, &[("c", 8, &["c", "d", "e"])]), Ok(None), "only the wrong address responds");
+        assert_eq!(
+            choose_from(&ALL, &[("b", 8, &ALL), ("c", 7, &ALL)]),
+            Ok(None),
+            "both claim the unreachable address"
+        );
     }
 
     #[test]
-    fn addresses_of_two_clusters_are_refused_once_none_can_have_most() {
-        let why = chosen(&["a", "b"], &[("a", 7, &["a", "x"]), ("b", 8, &["b", "y"])]).expect_err("two clusters");
-        assert!(why.to_string().contains("a to 00000000000000000000000000000007, b to"), "{why}");
-        assert_eq!(chosen(&ALL, &[("a", 7, &[]), ("b", 8, &[])]), Ok(None), "the third decides");
-        assert!(chosen(&["a", "b", "c", "d"], &[("a", 7, &[]), ("b", 7, &[]), ("c", 8, &[]), ("d", 8, &[])]).is_err());
+    fn fails_once_no_cluster_can_reach_majority() {
+        let error =
+            choose_from(&["a", "b"], &[("a", 7, &["a", "x"]), ("b", 8, &["b", "y"])]).expect_err("two clusters");
+        assert!(error.to_string().contains("a to 00000000000000000000000000000007, b to"), "{error}");
+        assert_eq!(choose_from(&ALL, &[("a", 7, &[]), ("b", 8, &[])]), Ok(None), "the third decides");
+        assert!(
+            choose_from(&["a", "b", "c", "d"], &[("a", 7, &[]), ("b", 7, &[]), ("c", 8, &[]), ("d", 8, &[])]).is_err()
+        );
     }
 }

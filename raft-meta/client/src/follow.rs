@@ -1,4 +1,5 @@
-//! Keeps a process's catalog fresh: listens to one voter's watch, and to another when that one falls silent.
+//! Keeps a process's catalog up to date by watching one meta voter, and failing over to another when it stops
+//! responding.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,73 +14,75 @@ use tokio_util::sync::CancellationToken;
 use tonic::Code;
 use tracing::{debug, info, warn};
 
-use crate::cache::{CatalogCache, NotTaken};
+use crate::cache::{CatalogCache, OfferError};
 use crate::client::{MetaClient, describe};
-use crate::discovery::SeveralClusters;
+use crate::discovery::AmbiguousClusterError;
 
-/// A voter that says nothing for this long is dead; a living one speaks every five seconds.
-const SILENCE: Duration = Duration::from_secs(15);
-/// After this long another voter is tried, though this one lives: it may be cut off from the others and not notice.
-const STAY: Duration = Duration::from_secs(60);
-/// Pauses between attempts.
-const PAUSE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(2));
-/// That no voter can be followed is told, once, when it has been so for this long. Of a single one the meta leader tells.
-const COMPLAIN: Duration = Duration::from_secs(10);
+/// A voter that sends nothing for this long is considered dead. A healthy one sends a heartbeat every 5 seconds.
+const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(15);
+/// Switch voters after at most this time even if the current one responds, because it may be partitioned from the
+/// others without noticing.
+const MAX_WATCH_DURATION: Duration = Duration::from_secs(60);
+/// The minimum and maximum delay between attempts.
+const RETRY_DELAYS: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(2));
+/// One warning is logged when no voter has been reachable for this long. The meta leader logs individual unreachable
+/// voters.
+const WARN_AFTER: Duration = Duration::from_secs(10);
 
-/// Why listening to a voter ended.
+/// Why a watch on a voter stopped.
 #[derive(Debug, thiserror::Error)]
-enum Ended {
+enum WatchEndReason {
     #[error("failed to open the watch: {0}")]
-    NotOpened(String),
+    OpenFailed(String),
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
     #[error("the watch failed: {0}")]
     Broken(String),
     #[error("the voter closed the watch")]
     Closed,
-    #[error("the voter sent nothing for {SILENCE:?}")]
-    Silent,
+    #[error("the voter sent nothing for {HEARTBEAT_TIMEOUT:?}")]
+    HeartbeatMissed,
     #[error("periodic switch to another voter")]
-    Stayed,
+    Rotated,
     #[error(transparent)]
-    Misfit(#[from] Misfit),
+    BadEvent(#[from] WatchEventError),
 }
 
-/// When a voter was last heard, and whether it was told that none is.
-struct Contact {
-    last: Instant,
-    told: bool,
+/// When any voter last sent an event, and whether the current outage has been logged.
+struct Connectivity {
+    last_event: Instant,
+    warned: bool,
 }
 
-/// An event that cannot be taken.
+/// Why a watch event cannot be applied to the cache.
 #[derive(Debug, thiserror::Error)]
-pub enum Misfit {
-    /// A change from a revision that is not ours.
-    #[error("received a change from revision {from}, but the local catalog is at revision {have}")]
+pub enum WatchEventError {
+    /// The change starts at a later revision than the local catalog has.
+    #[error("received a change from revision {from}, but the local catalog is at revision {local}")]
     Gap {
-        /// The change's revision.
+        /// The revision that the change applies to.
         from: u64,
-        /// Ours.
-        have: u64,
+        /// The local catalog's revision.
+        local: u64,
     },
-    /// A change that changes nothing here: this program reads it otherwise than the voters do.
+    /// The change has no effect locally, so this release interprets it differently than the voters do.
     #[error("the change after revision {0} has no effect on the local catalog")]
-    WithoutEffect(u64),
-    /// A change of another release, or a damaged one.
+    NoEffect(u64),
+    /// The change is corrupt or from an incompatible release.
     #[error("failed to decode an event")]
     Unreadable(#[from] CodecError),
-    /// A catalog that is not ours to follow.
+    /// The cache rejected the catalog.
     #[error(transparent)]
-    NotTaken(#[from] NotTaken),
+    Offer(#[from] OfferError),
 }
 
-/// The process cannot tell whose catalog it is to follow.
+/// The configured addresses do not identify a single cluster.
 #[derive(Debug, thiserror::Error)]
-pub enum NotOne {
-    /// The voters are of several clusters.
+pub enum DiscoveryError {
+    /// The voters belong to different clusters.
     #[error(transparent)]
-    Voters(#[from] SeveralClusters),
-    /// The voters are of another cluster than the nodes that told the catalog.
+    Voters(#[from] AmbiguousClusterError),
+    /// The voters and the nodes that supplied the catalog belong to different clusters.
     #[error(
         "the meta voters belong to cluster {theirs}, but the nodes belong to cluster {ours}: configure the \
          addresses of one cluster"
@@ -92,11 +95,11 @@ pub enum NotOne {
     },
 }
 
-/// Follows the catalog into the cache until `stop`. Never gives up; the cache keeps what it has while no voter is reached. Ends
-/// with an error if the process remembers no cluster and its voters are not of one.
-pub async fn follow(client: MetaClient, cache: CatalogCache, stop: CancellationToken) -> Result<(), NotOne> {
-    let following = async {
-        let mut useless = BTreeSet::new();
+/// Keeps `cache` up to date until `stop` is canceled. Retries indefinitely, and the cache keeps its catalog while no
+/// voter is reachable. Fails only if the process has no cluster ID and its addresses do not identify a single cluster.
+pub async fn follow(client: MetaClient, cache: CatalogCache, stop: CancellationToken) -> Result<(), DiscoveryError> {
+    let work = async {
+        let mut warned_addresses = BTreeSet::new();
         if client.cluster().is_none() && !client.addresses().is_empty() {
             let (ClusterId(cluster), others) = client.find_cluster().await?;
             for (voter, theirs) in others {
@@ -106,118 +109,126 @@ pub async fn follow(client: MetaClient, cache: CatalogCache, stop: CancellationT
                     ours = %ClusterId(cluster),
                     "ignoring a voter address that points to another cluster"
                 );
-                useless.insert(voter);
+                warned_addresses.insert(voter);
             }
-            cache
-                .belong_to(cluster)
-                .map_err(|other| NotOne::Nodes { ours: ClusterId(other.ours), theirs: ClusterId(other.theirs) })?;
+            cache.pin_cluster(cluster).map_err(|error| DiscoveryError::Nodes {
+                ours: ClusterId(error.ours),
+                theirs: ClusterId(error.theirs),
+            })?;
             client.set_cluster(cluster);
         }
-        follow_for_ever(&client, &cache, useless).await;
+        watch_loop(&client, &cache, warned_addresses).await;
         Ok(())
     };
-    stop.run_until_cancelled(following).await.unwrap_or(Ok(()))
+    stop.run_until_cancelled(work).await.unwrap_or(Ok(()))
 }
 
-/// `useless` are addresses of which that was told already.
-async fn follow_for_ever(client: &MetaClient, cache: &CatalogCache, mut useless: BTreeSet<String>) {
-    let mut backoff = RetryPolicy::jittered(PAUSE.0, PAUSE.1).backoff();
-    let mut contact = Contact { last: Instant::now(), told: false };
+/// `warned_addresses` are the unusable addresses that have already been logged.
+async fn watch_loop(client: &MetaClient, cache: &CatalogCache, mut warned_addresses: BTreeSet<String>) {
+    let mut backoff = RetryPolicy::jittered(RETRY_DELAYS.0, RETRY_DELAYS.1).backoff();
+    let mut connectivity = Connectivity { last_event: Instant::now(), warned: false };
     loop {
-        for address in client.shuffled() {
-            let began = Instant::now();
-            let why = listen(client, cache, &address, &mut contact).await;
-            if contact.last > began {
+        for address in client.shuffled_addresses() {
+            let started = Instant::now();
+            let reason = watch_voter(client, cache, &address, &mut connectivity).await;
+            if connectivity.last_event > started {
                 backoff.reset();
             }
-            if matches!(why, Ended::Stayed) {
+            if matches!(reason, WatchEndReason::Rotated) {
                 continue;
             }
-            debug!(voter = address, %why, "failed to watch a meta voter; trying another");
-            if matches!(why, Ended::Refused(_)) && useless.insert(address.clone()) {
-                warn!(voter = address, %why, "ignoring a meta voter that rejects this process");
+            debug!(voter = address, why = %reason, "failed to watch a meta voter; trying another");
+            if matches!(reason, WatchEndReason::Rejected(_)) && warned_addresses.insert(address.clone()) {
+                warn!(voter = address, why = %reason, "ignoring a meta voter that rejects this process");
             }
-            contact.missed(&address, &why);
+            connectivity.record_failure(&address, &reason);
             sleep(backoff.next_delay()).await;
         }
         if client.addresses().is_empty() {
-            // Nobody to follow: the catalog comes from other processes alone.
+            // Without voters to watch, the catalog comes only from other processes.
             std::future::pending::<()>().await;
         }
     }
 }
 
-/// Listens to one voter for as long as that makes sense.
-async fn listen(client: &MetaClient, cache: &CatalogCache, address: &str, contact: &mut Contact) -> Ended {
+/// Watches one voter until the stream fails or it is time to switch voters.
+async fn watch_voter(
+    client: &MetaClient,
+    cache: &CatalogCache,
+    address: &str,
+    connectivity: &mut Connectivity,
+) -> WatchEndReason {
     let revision = cache.get().catalog.revision;
     let mut events = match client.watch(address, revision).await {
         Ok(events) => events,
-        Err(status) if status.code() == Code::FailedPrecondition => return Ended::Refused(status.message().to_owned()),
-        Err(status) => return Ended::NotOpened(describe(&status)),
+        Err(status) if status.code() == Code::FailedPrecondition => {
+            return WatchEndReason::Rejected(status.message().to_owned());
+        }
+        Err(status) => return WatchEndReason::OpenFailed(describe(&status)),
     };
     debug!(voter = address, revision, "watching a meta voter");
-    let leave_at = Instant::now() + STAY.mul_f64(rand::random_range(0.5..=1.0));
+    let switch_at = Instant::now() + MAX_WATCH_DURATION.mul_f64(rand::random_range(0.5..=1.0));
     loop {
-        let event = match timeout(SILENCE, events.message()).await {
-            Err(_) => return Ended::Silent,
-            Ok(Err(status)) => return Ended::Broken(describe(&status)),
-            Ok(Ok(None)) => return Ended::Closed,
+        let event = match timeout(HEARTBEAT_TIMEOUT, events.message()).await {
+            Err(_) => return WatchEndReason::HeartbeatMissed,
+            Ok(Err(status)) => return WatchEndReason::Broken(describe(&status)),
+            Ok(Ok(None)) => return WatchEndReason::Closed,
             Ok(Ok(Some(event))) => event,
         };
-        if let Err(misfit) = take(cache, event) {
-            return misfit.into();
+        if let Err(error) = apply_event(cache, event) {
+            return error.into();
         }
-        contact.heard();
-        if Instant::now() >= leave_at {
-            return Ended::Stayed;
+        connectivity.record_event();
+        if Instant::now() >= switch_at {
+            return WatchEndReason::Rotated;
         }
     }
 }
 
-// === impl Contact ===
+// === impl Connectivity ===
 
-impl Contact {
-    fn heard(&mut self) {
-        self.last = Instant::now();
-        if std::mem::take(&mut self.told) {
+impl Connectivity {
+    fn record_event(&mut self) {
+        self.last_event = Instant::now();
+        if std::mem::take(&mut self.warned) {
             info!("reconnected to the meta group");
         }
     }
 
-    fn missed(&mut self, voter: &str, why: &Ended) {
-        if !self.told && self.last.elapsed() >= COMPLAIN {
-            warn!(voter, %why, "no meta voter is reachable; using the last known catalog");
-            self.told = true;
+    fn record_failure(&mut self, voter: &str, reason: &WatchEndReason) {
+        if !self.warned && self.last_event.elapsed() >= WARN_AFTER {
+            warn!(voter, why = %reason, "no meta voter is reachable; using the last known catalog");
+            self.warned = true;
         }
     }
 }
 
-/// Brings one event into the cache.
-pub fn take(cache: &CatalogCache, event: WatchEvent) -> Result<(), Misfit> {
+/// Applies one watch event to the cache.
+pub fn apply_event(cache: &CatalogCache, event: WatchEvent) -> Result<(), WatchEventError> {
     match event.event {
         Some(Event::Snapshot(catalog)) => {
             cache.offer_encoded(&catalog)?;
             Ok(())
         }
-        Some(Event::Change(change)) => take_change(cache, &change),
+        Some(Event::Change(change)) => apply_change(cache, &change),
         Some(Event::Alive(_)) | None => Ok(()),
     }
 }
 
-fn take_change(cache: &CatalogCache, change: &CatalogChange) -> Result<(), Misfit> {
-    let known = cache.get();
-    let (from, have) = (change.from_revision, known.catalog.revision);
-    if from < have {
-        // The catalog came from somebody else in the meantime.
+fn apply_change(cache: &CatalogCache, change: &CatalogChange) -> Result<(), WatchEventError> {
+    let snapshot = cache.get();
+    let (from, local) = (change.from_revision, snapshot.catalog.revision);
+    if from < local {
+        // The cache has meanwhile received a newer catalog from another source.
         return Ok(());
     }
-    if from > have {
-        return Err(Misfit::Gap { from, have });
+    if from > local {
+        return Err(WatchEventError::Gap { from, local });
     }
-    let mut catalog = known.catalog.clone();
+    let mut catalog = snapshot.catalog.clone();
     catalog.apply_encoded(&change.change)?;
-    if catalog.revision == have {
-        return Err(Misfit::WithoutEffect(have));
+    if catalog.revision == local {
+        return Err(WatchEventError::NoEffect(local));
     }
     cache.offer(catalog)?;
     Ok(())

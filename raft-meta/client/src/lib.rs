@@ -1,8 +1,13 @@
-//! How a process takes part in a cluster that it does not decide: it follows the catalog, proposes changes, and reaches nodes.
+//! The client side of the meta group, the Raft group that stores the catalog (the cluster metadata).
 //!
-//! [`MetaClient`] proposes, [`CatalogCache`] is the catalog as a process knows it, and [`follow`] keeps it fresh; [`discovery`] says whose
-//! it is to follow. [`nodes`] opens connections to nodes, and [`check_channel`] those that carry nothing but checks; [`trace`] has
-//! traces go on from process to process, and [`heavily`] keeps long work from holding up checks. No consensus and no store is in here.
+//! - [`MetaClient`] proposes catalog changes.
+//! - [`CatalogCache`] is a process's copy of the catalog, and [`follow`] keeps it up to date.
+//! - [`discovery`] determines which cluster a process joins.
+//! - [`nodes`] opens connections to nodes, and [`check_channel`] provides dedicated connections for checks.
+//! - [`trace`] propagates trace context between processes.
+//! - [`run_blocking`] keeps long-running work from delaying checks.
+//!
+//! This crate depends on neither consensus nor storage.
 
 mod cache;
 pub mod check_channel;
@@ -15,8 +20,8 @@ pub mod nodes;
 mod threads;
 pub mod trace;
 
-pub use self::cache::{CatalogCache, CatalogSnapshot, NotTaken, OtherCluster, TimedOut};
-pub use self::client::{MetaClient, ProposeError, VoterChange, channel, cluster_text, describe, release_message};
+pub use self::cache::{CatalogCache, CatalogSnapshot, CatalogTimeoutError, OfferError, WrongClusterError};
+pub use self::client::{MetaClient, ProposeError, VoterChange, channel, cluster_text, describe, release_to_proto};
 pub use self::coalesce::CoalescedWrites;
-pub use self::follow::{Misfit, NotOne, follow, take};
-pub use self::threads::{heavily, heavy_step, heavy_steps};
+pub use self::follow::{DiscoveryError, WatchEventError, apply_event, follow};
+pub use self::threads::{run_blocking, run_blocking_bounded, run_blocking_future};

@@ -1,6 +1,7 @@
-//! What calls to a node go over: a connection, or whatever stands in for one.
+//! The transport for RPCs to a node: a real connection or a substitute service.
 //!
-//! Routers and the meta leader see a [`NodeChannel`] alone, so that a simulation can carry their calls over a network of its own.
+//! Routers and the meta leader use only [`NodeChannel`], so that the simulation can route their calls over its own
+//! network.
 
 use std::fmt;
 use std::future::Future;
@@ -18,41 +19,41 @@ use tonic::transport::Channel;
 use tonic::transport::channel::ResponseFuture;
 use tower::util::BoxCloneSyncService;
 
-/// The way to one address. Clones share it.
+/// A gRPC transport to one node. Clones share it.
 #[derive(Clone)]
-pub struct NodeChannel(Kind);
+pub struct NodeChannel(Transport);
 
 #[derive(Clone)]
-enum Kind {
+enum Transport {
     Connection(Channel, Arc<str>, Tls),
-    StandIn(BoxCloneSyncService<Request<Body>, Response<Body>, StdError>),
+    Simulated(BoxCloneSyncService<Request<Body>, Response<Body>, StdError>),
 }
 
-type Connected = MapErr<ResponseFuture, fn(tonic::transport::Error) -> StdError>;
-type Boxed = Pin<Box<dyn Future<Output = Result<Response<Body>, StdError>> + Send>>;
+type ConnectionFuture = MapErr<ResponseFuture, fn(tonic::transport::Error) -> StdError>;
+type SimulatedFuture = Pin<Box<dyn Future<Output = Result<Response<Body>, StdError>> + Send>>;
 
 // === impl NodeChannel ===
 
 impl NodeChannel {
-    /// A line that is no connection: calls go to this service.
-    pub fn stand_in<S>(service: S) -> NodeChannel
+    /// Creates a channel that passes calls to `service` instead of the network.
+    pub fn from_service<S>(service: S) -> NodeChannel
     where
         S: Service<Request<Body>, Response = Response<Body>, Error = StdError> + Clone + Send + Sync + 'static,
         S::Future: Send + 'static,
     {
-        NodeChannel(Kind::StandIn(BoxCloneSyncService::new(service)))
+        NodeChannel(Transport::Simulated(BoxCloneSyncService::new(service)))
     }
 
-    /// A connection to this address; others to it are secured like this.
-    pub fn to(address: &str, channel: Channel, tls: Tls) -> NodeChannel {
-        NodeChannel(Kind::Connection(channel, address.into(), tls))
+    /// Wraps a connection to `address`. `tls` is kept for opening further connections to it.
+    pub fn new(address: &str, channel: Channel, tls: Tls) -> NodeChannel {
+        NodeChannel(Transport::Connection(channel, address.into(), tls))
     }
 
-    /// The address, if there are connections to it, and how they are secured.
+    /// The address and TLS configuration, or `None` if this is not a network connection.
     pub fn address(&self) -> Option<(&str, &Tls)> {
         match &self.0 {
-            Kind::Connection(_, address, tls) => Some((address, tls)),
-            Kind::StandIn(_) => None,
+            Transport::Connection(_, address, tls) => Some((address, tls)),
+            Transport::Simulated(_) => None,
         }
     }
 }
@@ -66,21 +67,21 @@ impl fmt::Debug for NodeChannel {
 impl Service<Request<Body>> for NodeChannel {
     type Response = Response<Body>;
     type Error = StdError;
-    type Future = Either<Connected, Boxed>;
+    type Future = Either<ConnectionFuture, SimulatedFuture>;
 
     fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), StdError>> {
         match &mut self.0 {
-            Kind::Connection(channel, ..) => channel.poll_ready(cx).map_err(Into::into),
-            Kind::StandIn(service) => service.poll_ready(cx),
+            Transport::Connection(channel, ..) => channel.poll_ready(cx).map_err(Into::into),
+            Transport::Simulated(service) => service.poll_ready(cx),
         }
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         match &mut self.0 {
-            Kind::Connection(channel, ..) => {
+            Transport::Connection(channel, ..) => {
                 Either::Left(channel.call(request).map_err(StdError::from as fn(tonic::transport::Error) -> StdError))
             }
-            Kind::StandIn(service) => Either::Right(Box::pin(service.call(request))),
+            Transport::Simulated(service) => Either::Right(Box::pin(service.call(request))),
         }
     }
 }

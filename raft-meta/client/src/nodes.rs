@@ -1,4 +1,4 @@
-//! Calls to nodes, alike for routers and for the meta leader: how a connection is opened, and what every request names.
+//! Connection setup and request metadata for RPCs to nodes, shared by routers and the meta leader.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,46 +16,47 @@ use crate::client::cluster_text;
 pub use crate::node_channel::NodeChannel;
 use crate::trace;
 
-/// How a line to an address is made.
-pub type Dial = Arc<dyn Fn(&str) -> Result<NodeChannel, Status> + Send + Sync>;
+/// Creates a channel to an address.
+pub type NodeConnector = Arc<dyn Fn(&str) -> Result<NodeChannel, Status> + Send + Sync>;
 
-/// Makes lines over TCP, secured like this.
-pub fn tcp(tls: &Tls) -> Dial {
+/// Returns a connector that opens TCP connections with this TLS configuration.
+pub fn tcp(tls: &Tls) -> NodeConnector {
     let tls = tls.clone();
     Arc::new(move |address| connect(&tls, address))
 }
 
-/// How long opening a connection may take.
-const CONNECT: Duration = Duration::from_millis(500);
-/// Largest message, as on the nodes' side.
-const MAX_MESSAGE: usize = 16 << 20;
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+/// Matches the nodes' own limit.
+const MAX_MESSAGE_BYTES: usize = 16 << 20;
 
-/// Opens a connection when it is first used, and again whenever it breaks; the name is resolved each time.
+/// Returns a channel that connects on first use and reconnects after a failure, resolving the host name each time.
 #[allow(clippy::result_large_err)] // tonic's own error type.
 pub fn connect(tls: &Tls, address: &str) -> Result<NodeChannel, Status> {
     let endpoint = Endpoint::from_shared(format!("http://{address}"))
         .map_err(|error| Status::unavailable(format!("invalid address {address}: {error}")))?;
     let endpoint = endpoint
-        .connect_timeout(CONNECT)
+        .connect_timeout(CONNECT_TIMEOUT)
         .tcp_nodelay(true)
         .http2_keep_alive_interval(Duration::from_secs(2))
         .keep_alive_timeout(Duration::from_secs(2))
         .keep_alive_while_idle(true);
-    Ok(NodeChannel::to(address, tls.channel(&endpoint, Role::Node), tls.clone()))
+    Ok(NodeChannel::new(address, tls.channel(&endpoint, Role::Node), tls.clone()))
 }
 
-/// A client on a line.
-pub fn client(line: NodeChannel) -> NodeServiceClient<NodeChannel> {
-    NodeServiceClient::new(line).max_decoding_message_size(MAX_MESSAGE).max_encoding_message_size(MAX_MESSAGE)
+/// Creates a node client with the message size limits set.
+pub fn client(channel: NodeChannel) -> NodeServiceClient<NodeChannel> {
+    NodeServiceClient::new(channel)
+        .max_decoding_message_size(MAX_MESSAGE_BYTES)
+        .max_encoding_message_size(MAX_MESSAGE_BYTES)
 }
 
-/// A request that names its cluster, the node that it is meant for, and its time limit.
-pub fn request<T>(catalog: &Catalog, node: NodeId, message: T, limit: Duration) -> Request<T> {
-    addressed(catalog.founding.as_ref().map(|founding| founding.cluster), node, message, limit)
+/// Builds a request with the catalog's cluster ID, the target node's ID and a timeout.
+pub fn request<T>(catalog: &Catalog, node: NodeId, message: T, timeout: Duration) -> Request<T> {
+    request_for_cluster(catalog.bootstrap.as_ref().map(|bootstrap| bootstrap.cluster), node, message, timeout)
 }
 
-/// The same for whoever knows the cluster's id; without it the request names none.
-pub fn addressed<T>(cluster: Option<u128>, node: NodeId, message: T, limit: Duration) -> Request<T> {
+/// Like [`request`], with an explicit cluster ID. If it is `None`, the request carries none.
+pub fn request_for_cluster<T>(cluster: Option<u128>, node: NodeId, message: T, timeout: Duration) -> Request<T> {
     let mut request = Request::new(message);
     request.metadata_mut().insert(NODE_KEY, AsciiMetadataValue::from(node));
     if let Some(cluster) = cluster {
@@ -67,21 +68,24 @@ pub fn addressed<T>(cluster: Option<u128>, node: NodeId, message: T, limit: Dura
     {
         request.metadata_mut().insert(trace::TRACEPARENT, traceparent);
     }
-    request.set_timeout(limit);
+    request.set_timeout(timeout);
     request
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use dnc_core::catalog::Founding;
+    use dnc_core::catalog::BootstrapConfig;
 
     #[test]
-    fn a_request_names_the_cluster_and_the_node_that_it_is_meant_for() {
-        let founding = Founding { cluster: 10, log_key: [0; 32], shards: 1, replication: 3, initial_nodes: 3 };
-        let catalog = Catalog { founding: Some(founding), ..Catalog::default() };
+    fn request_carries_cluster_and_node_ids() {
+        let bootstrap = BootstrapConfig { cluster: 10, log_key: [0; 32], shards: 1, replication: 3, initial_nodes: 3 };
+        let catalog = Catalog { bootstrap: Some(bootstrap), ..Catalog::default() };
         let request = request(&catalog, 42, (), Duration::from_secs(1));
-        assert_eq!(request.metadata().get(NODE_KEY).expect("named"), "42");
-        assert_eq!(request.metadata().get(CLUSTER_KEY).expect("named"), "0000000000000000000000000000000a");
+        assert_eq!(request.metadata().get(NODE_KEY).expect("the header should be set"), "42");
+        assert_eq!(
+            request.metadata().get(CLUSTER_KEY).expect("the header should be set"),
+            "0000000000000000000000000000000a"
+        );
     }
 }

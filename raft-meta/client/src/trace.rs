@@ -1,6 +1,7 @@
-//! Whose trace a call belongs to, from the caller to the nodes: `traceparent`, as W3C's "Trace Context" has it.
+//! Propagates trace context from clients to nodes in the W3C `traceparent` header.
 //!
-//! Spans are `tracing`'s, and whoever starts a process says where they go; without that nothing here costs more than a look at a level.
+//! Spans come from `tracing`, and the process configures their exporter at startup. With tracing disabled, each
+//! function here costs only a level check.
 
 use std::collections::HashMap;
 
@@ -12,60 +13,62 @@ use tracing::level_filters::LevelFilter;
 use tracing::{Level, Span};
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 
-/// Header and metadata key under which a call names the span that it is made in.
+/// Header and metadata key that identifies the sender's span.
 pub const TRACEPARENT: &str = "traceparent";
 
-/// The span of another process in which a call was made, if it names one and anybody looks at spans here.
+/// The remote span that a request was sent from. Empty if the request has none or tracing is disabled here.
 #[derive(Clone, Debug, Default)]
-pub struct Parent(Option<Context>);
+pub struct RemoteParent(Option<Context>);
 
-/// The span that this is called in, for whoever is called from here; empty if nobody looks at it.
+/// Returns the current span's `traceparent` for an outgoing request, or an empty string if it is not traced.
 pub fn current() -> String {
-    if !is_on() {
+    if !is_enabled() {
         return String::new();
     }
     let context = Span::current().context();
-    let mut said = HashMap::<String, String>::new();
-    global::get_text_map_propagator(|written| written.inject_context(&context, &mut said));
-    said.remove(TRACEPARENT).unwrap_or_default()
+    let mut headers = HashMap::<String, String>::new();
+    global::get_text_map_propagator(|propagator| propagator.inject_context(&context, &mut headers));
+    headers.remove(TRACEPARENT).unwrap_or_default()
 }
 
-/// Whether spans of checks are made at all.
-fn is_on() -> bool {
+/// Whether the level filter allows the spans of checks.
+fn is_enabled() -> bool {
     LevelFilter::current() >= Level::DEBUG
 }
 
-// === impl Parent ===
+// === impl RemoteParent ===
 
-impl Parent {
-    /// The one that a call names.
-    pub fn named(traceparent: Option<&[u8]>) -> Self {
-        let said =
-            traceparent.filter(|said| !said.is_empty() && is_on()).and_then(|said| std::str::from_utf8(said).ok());
-        let context = said.map(|said| {
-            let said = HashMap::from([(TRACEPARENT.to_owned(), said.to_owned())]);
-            global::get_text_map_propagator(|written| written.extract_with_context(&Context::new(), &said))
+impl RemoteParent {
+    /// Parses a `traceparent` header. A missing or invalid one results in no parent.
+    pub fn from_header(traceparent: Option<&[u8]>) -> Self {
+        let header = traceparent
+            .filter(|header| !header.is_empty() && is_enabled())
+            .and_then(|header| std::str::from_utf8(header).ok());
+        let context = header.map(|header| {
+            let header = HashMap::from([(TRACEPARENT.to_owned(), header.to_owned())]);
+            global::get_text_map_propagator(|propagator| propagator.extract_with_context(&Context::new(), &header))
         });
         Self(context.filter(|context| context.span().span_context().is_valid()))
     }
 
-    /// Does some work: spans that are made in it, and in no other one, are children of this.
-    pub fn around<F>(self, work: F) -> Either<WithContext<F>, F> {
+    /// Wraps `work` so that its top-level spans become children of the remote span.
+    pub fn scope<F>(self, work: F) -> Either<WithContext<F>, F> {
         match self.0 {
             Some(context) => Either::Left(work.with_context(context)),
             None => Either::Right(work),
         }
     }
 
-    /// A span, made as a child of this if there is a parent.
-    pub fn within(self, make: impl FnOnce() -> Span) -> Span {
+    /// Creates a span, as a child of the remote span if there is one.
+    pub fn span(self, make: impl FnOnce() -> Span) -> Span {
         let _parent = self.0.map(Context::attach);
         make()
     }
 
-    /// The same, and none without a parent: for whoever is looked at by its callers alone.
-    pub fn child(self, make: impl FnOnce() -> Span) -> Span {
-        if self.0.is_some() { self.within(make) } else { Span::none() }
+    /// Creates a child of the remote span, or a disabled span if there is none. For work that is traced only when its
+    /// client is.
+    pub fn child_span(self, make: impl FnOnce() -> Span) -> Span {
+        if self.0.is_some() { self.span(make) } else { Span::none() }
     }
 }
 
@@ -78,33 +81,35 @@ mod tests {
 
     use super::*;
 
-    const CALLER: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
+    const CLIENT_HEADER: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
 
-    /// The trace that a `traceparent` names.
-    fn trace(said: &str) -> &str {
-        said.split('-').nth(1).unwrap_or_default()
+    fn trace_id(header: &str) -> &str {
+        header.split('-').nth(1).unwrap_or_default()
     }
 
     #[test]
-    fn what_is_done_for_a_caller_is_in_its_trace_and_names_the_next_span_unless_nobody_looks() {
+    fn client_trace_propagates_only_when_tracing_is_enabled() {
         assert_eq!(current(), "");
-        assert!(Parent::named(Some(CALLER.as_bytes())).0.is_none());
+        assert!(RemoteParent::from_header(Some(CLIENT_HEADER.as_bytes())).0.is_none());
         global::set_text_map_propagator(TraceContextPropagator::new());
         let provider = SdkTracerProvider::builder().build();
         let spans = tracing_opentelemetry::layer().with_tracer(provider.tracer("test"));
         let _guard = tracing::subscriber::set_default(tracing_subscriber::registry().with(spans));
-        let within = |parent: Parent| {
-            futures::executor::block_on(parent.around(async { tracing::debug_span!("check").in_scope(current) }))
+        let header_under = |parent: RemoteParent| {
+            futures::executor::block_on(parent.scope(async { tracing::debug_span!("check").in_scope(current) }))
         };
-        let said = within(Parent::named(Some(CALLER.as_bytes())));
-        assert_eq!(trace(&said), trace(CALLER));
-        assert_ne!(said, CALLER, "it names a span of its own");
-        let child = Parent::named(Some(said.as_bytes())).child(|| tracing::debug_span!("node"));
-        assert_eq!(trace(&child.in_scope(current)), trace(CALLER));
+        let header = header_under(RemoteParent::from_header(Some(CLIENT_HEADER.as_bytes())));
+        assert_eq!(trace_id(&header), trace_id(CLIENT_HEADER));
+        assert_ne!(header, CLIENT_HEADER, "the span ID should be new");
+        let child = RemoteParent::from_header(Some(header.as_bytes())).child_span(|| tracing::debug_span!("node"));
+        assert_eq!(trace_id(&child.in_scope(current)), trace_id(CLIENT_HEADER));
         for bad in [None, Some(&b""[..]), Some(b"nonsense"), Some(b"\xff")] {
-            let said = within(Parent::named(bad));
-            assert!(!said.is_empty() && trace(&said) != trace(CALLER), "a trace of its own: {said}");
-            assert!(Parent::named(bad).child(|| unreachable!("there is no parent")).is_none());
+            let header = header_under(RemoteParent::from_header(bad));
+            assert!(
+                !header.is_empty() && trace_id(&header) != trace_id(CLIENT_HEADER),
+                "should start a new trace: {header}"
+            );
+            assert!(RemoteParent::from_header(bad).child_span(|| unreachable!("there is no parent")).is_none());
         }
     }
 }

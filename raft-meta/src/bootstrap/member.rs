@@ -1,8 +1,9 @@
-//! Under which id a voter belongs to the Raft group.
+//! Maps meta voters to Raft member IDs.
 //!
-//! A *voter* is a place in the configuration; a *member* of the group is a voter with one data folder. Those who founded the
-//! cluster have their voter's id. Whoever comes after one of them, because its folder was lost, has an id that is made of the new
-//! folder's incarnation: so it was never used before, nobody has to give it out, and its last three digits still say which voter it is.
+//! A *voter* is an entry in the configured voter list, and a *member* is a voter with one specific data directory. The
+//! initial members use their voter IDs. A later member, such as the replacement for a lost directory, derives its ID
+//! from the directory's random incarnation. That ID is new without any central allocation, and its last 3 digits are
+//! still the voter ID.
 
 use std::collections::BTreeSet;
 
@@ -10,23 +11,23 @@ use dnc_consensus::NodeId;
 
 use super::{Bootstrap, Identity};
 
-/// Ids of voters are below this.
-pub(crate) const VOTER_IDS: u64 = 1_000;
-/// As many ids there are for the folders of one voter. Two folders have the same one with a probability of one in as many.
-const FOLDERS: u128 = 1_000_000_000_000_000;
+/// The exclusive upper bound of voter IDs.
+pub(crate) const VOTER_ID_LIMIT: u64 = 1_000;
+/// The number of possible member IDs per voter. The chance that 2 directories collide is 1 in this many.
+const MEMBER_IDS_PER_VOTER: u128 = 1_000_000_000_000_000;
 
-/// The voter that a member of the group is.
+/// The voter ID of a Raft member.
 pub(crate) fn voter_of(member: NodeId) -> u64 {
-    member % VOTER_IDS
+    member % VOTER_ID_LIMIT
 }
 
-/// The voters that these members are.
-pub(crate) fn places(members: impl IntoIterator<Item = NodeId>) -> BTreeSet<u64> {
+/// The distinct voter IDs of these Raft members.
+pub(crate) fn voter_ids(members: impl IntoIterator<Item = NodeId>) -> BTreeSet<u64> {
     members.into_iter().map(voter_of).collect()
 }
 
-/// "voter 3", or "voters 1, 2".
-pub(crate) fn named(voters: &BTreeSet<u64>) -> String {
+/// Formats IDs as "voter 3" or "voters 1, 2".
+pub(crate) fn format_voters(voters: &BTreeSet<u64>) -> String {
     let ids: Vec<String> = voters.iter().map(u64::to_string).collect();
     if ids.len() == 1 { format!("voter {}", ids[0]) } else { format!("voters {}", ids.join(", ")) }
 }
@@ -34,13 +35,13 @@ pub(crate) fn named(voters: &BTreeSet<u64>) -> String {
 // === impl Bootstrap ===
 
 impl Bootstrap {
-    /// The id under which a voter with this data folder belongs to the group, if it does.
-    pub(crate) fn member(&self, who: Identity) -> NodeId {
-        if self.voters.get(&who.voter) == Some(&who.incarnation) {
-            return who.voter;
+    /// The Raft member ID for this voter and data directory, whether or not it is currently a member.
+    pub(crate) fn member_id(&self, identity: Identity) -> NodeId {
+        if self.voters.get(&identity.voter) == Some(&identity.incarnation) {
+            return identity.voter;
         }
-        let folder = u64::try_from(who.incarnation % FOLDERS).expect("it is below 2^50");
-        (folder + 1) * VOTER_IDS + who.voter
+        let dir_id = u64::try_from(identity.incarnation % MEMBER_IDS_PER_VOTER).expect("the remainder is below 2^50");
+        (dir_id + 1) * VOTER_ID_LIMIT + identity.voter
     }
 }
 
@@ -54,19 +55,19 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_folder_has_an_id_of_its_own_that_names_its_voter(
-            voter in 1..VOTER_IDS,
-            founder: u128,
+        fn each_data_dir_gets_unique_member_id_for_its_voter(
+            voter in 1..VOTER_ID_LIMIT,
+            initial: u128,
             later in proptest::collection::btree_set(any::<u128>(), 1..9),
         ) {
-            let bootstrap = Bootstrap::of(BTreeMap::from([(voter, founder)]));
-            let member = |incarnation| bootstrap.member(Identity { voter, incarnation });
-            prop_assert_eq!(member(founder), voter);
+            let bootstrap = Bootstrap::new(BTreeMap::from([(voter, initial)]));
+            let member = |incarnation| bootstrap.member_id(Identity { voter, incarnation });
+            prop_assert_eq!(member(initial), voter);
             let ids: std::collections::BTreeSet<NodeId> = later.iter().copied().map(member).collect();
             prop_assert_eq!(ids.len(), later.len());
             for id in ids {
                 prop_assert_eq!(voter_of(id), voter);
-                prop_assert!(later.contains(&founder) || id >= VOTER_IDS, "no founder's id");
+                prop_assert!(later.contains(&initial) || id >= VOTER_ID_LIMIT, "must not reuse an initial member's ID");
             }
         }
     }

@@ -1,86 +1,90 @@
-//! How the voters agree on what their cluster is, once in its life.
+//! Bootstrap: how the meta voters agree, once, on their cluster's identity.
 //!
-//! Every voter makes a random incarnation with its data folder. When all configured voters have
-//! been seen fresh, and started with the same list, in one round of questions, each derives the cluster's id from the sorted list
-//! of ids and incarnations: nobody coordinates, and all come to the same. A voter that was away
-//! adopts what a bootstrapped peer says, if the list names it with its own incarnation. A voter
-//! whose folder was lost has another incarnation: it has forgotten votes and log entries that the
-//! others count on. It waits until an operator has it replaced (see `voters`), and then belongs to the
-//! group as another member than before. So does one that is added later.
+//! Each voter generates a random ID for its data directory, called its incarnation. When one polling round shows that
+//! no configured voter has bootstrapped and all have the same voter list, each derives the cluster ID from the sorted
+//! voter IDs and incarnations. All get the same result without a coordinator. A voter that missed the round adopts a
+//! bootstrapped peer's result, if that includes its own incarnation.
 //!
-//! Start at `decide`, which is pure; `member` says who is who in the group, `keep` is the disk, `ask` the network.
+//! A voter that lost its directory has a new incarnation, and has forgotten votes and log entries that the others rely
+//! on. It waits until an operator replaces it (see `voters`), and then joins as a new Raft member, like a voter that is
+//! added later.
+//!
+//! Start at `decide`, which is pure. `member` maps voters to Raft member IDs, `storage` does the disk I/O, and `peers`
+//! the network I/O.
 
-pub(crate) mod ask;
 mod decide;
-mod keep;
 pub(crate) mod member;
+pub(crate) mod peers;
+mod storage;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_consensus::{ClusterId, LogPosition, StoreError};
-use dnc_core::release::TooOld;
+use dnc_core::release::ReleaseTooOldError;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-pub use self::decide::Refused;
-pub(crate) use self::decide::{Answer, Told, gone, others_cluster};
-pub use self::keep::KeepError;
-pub(crate) use self::keep::{BOOTSTRAP, IDENTITY, identity, keep, kept};
+pub use self::decide::JoinRejection;
+pub(crate) use self::decide::{BootstrappedPeer, PeerState, detect_eviction, foreign_majority_cluster};
+pub use self::storage::VoterStorageError;
+pub(crate) use self::storage::{
+    BOOTSTRAP_KEY, IDENTITY_KEY, load_join_record, load_or_create_identity, save_join_record,
+};
 
-/// A voter and the data folder that it speaks from.
+/// Identifies a voter together with its data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
-    /// Its id, as configured.
+    /// The configured voter ID.
     pub voter: u64,
-    /// Made with the data folder, at random.
+    /// A random ID, generated when the data directory is created.
     pub incarnation: u128,
 }
 
-/// What the voters agreed on.
+/// The cluster ID and the initial voters, as agreed at bootstrap.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Bootstrap {
-    /// The cluster's id.
+    /// The cluster ID.
     pub cluster: u128,
-    /// Incarnation of each voter, by voter id.
+    /// The incarnation of each initial voter, by voter ID.
     pub voters: BTreeMap<u64, u128>,
 }
 
-/// How a voter came to its cluster.
+/// Which cluster a voter joined, and when.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Joined {
-    /// What the voters agreed on.
+pub struct JoinRecord {
+    /// The cluster's ID and initial voters.
     pub bootstrap: Bootstrap,
-    /// The entry of the group's log with which it found itself among the members; the first one of all for a founder.
+    /// The log entry in which this voter first saw itself as a member. For an initial voter, the start of the log.
     pub since: LogPosition,
 }
 
 /// Why a voter cannot start.
 #[derive(Debug, thiserror::Error)]
 pub enum BootstrapError {
-    /// It would endanger the cluster if it did.
+    /// Starting would endanger the cluster.
     #[error(transparent)]
-    Refused(#[from] Refused),
-    /// The cluster has gone on without its release.
+    Rejected(#[from] JoinRejection),
+    /// This release is too old for the cluster's feature level.
     #[error(transparent)]
-    TooOld(#[from] TooOld),
-    /// Its folder cannot be used.
+    TooOld(#[from] ReleaseTooOldError),
+    /// The data directory is unusable.
     #[error(transparent)]
-    Keep(#[from] KeepError),
-    /// A voter's address cannot be used.
-    #[error("voter {voter}: {why}")]
+    Storage(#[from] VoterStorageError),
+    /// A voter's address is invalid.
+    #[error("voter {voter}: {reason}")]
     Address {
-        /// Whose address.
+        /// The ID of the voter with the invalid address.
         voter: u64,
-        /// What is wrong with it.
-        why: String,
+        /// Why the address is invalid.
+        reason: String,
     },
 }
 
 // === impl Bootstrap ===
 
 impl Bootstrap {
-    /// The cluster of these voters: its id is the first half of the SHA-256 of their sorted list.
-    pub fn of(voters: BTreeMap<u64, u128>) -> Self {
+    /// Derives the cluster ID as the first half of the SHA-256 of the sorted voter IDs and incarnations.
+    pub fn new(voters: BTreeMap<u64, u128>) -> Self {
         let mut hash = Sha256::new();
         for (id, incarnation) in &voters {
             hash.update(id.to_be_bytes());
@@ -91,28 +95,28 @@ impl Bootstrap {
         Self { cluster: u128::from_be_bytes(cluster), voters }
     }
 
-    /// The cluster's id as consensus takes it.
+    /// The cluster ID in the type that `dnc_consensus` uses.
     pub fn cluster_id(&self) -> ClusterId {
         ClusterId(self.cluster)
     }
 
-    /// The voters' ids.
-    pub fn ids(&self) -> BTreeSet<u64> {
+    /// The IDs of the initial voters.
+    pub fn voter_ids(&self) -> BTreeSet<u64> {
         self.voters.keys().copied().collect()
     }
 }
 
-// === impl Joined ===
+// === impl JoinRecord ===
 
-impl Joined {
-    /// As one of those who founded the cluster.
-    pub(crate) fn founder(bootstrap: Bootstrap) -> Self {
+impl JoinRecord {
+    /// The record for a voter that took part in the bootstrap.
+    pub(crate) fn initial(bootstrap: Bootstrap) -> Self {
         Self { bootstrap, since: LogPosition::default() }
     }
 }
 
 impl From<StoreError> for BootstrapError {
     fn from(error: StoreError) -> Self {
-        KeepError::from(error).into()
+        VoterStorageError::from(error).into()
     }
 }

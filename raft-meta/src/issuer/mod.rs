@@ -1,8 +1,8 @@
-//! The cluster's own CA, as voters use it: a process that shows a join token gets a certificate, and one that shows its certificate gets
-//! the next.
+//! The cluster's built-in CA, run by meta voters. A process presents a join token to get its first certificate, and its
+//! current certificate to renew it.
 //!
-//! All that is needed is in files, which are read whenever a certificate is made: so they change without a restart, and a voter needs
-//! no other one to issue certificates. [`tokens`] reads who may join, [`service`] is what the network sees.
+//! All state is in files that are read for each request, so they can change without a restart, and a voter issues
+//! certificates without its peers. [`tokens`] parses the join tokens, and [`service`] is the gRPC API.
 
 mod service;
 mod tokens;
@@ -12,71 +12,71 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use dnc_tls::Role;
-use dnc_tls::issue::{Authority, Holder, IssueError, Issued};
+use dnc_tls::issue::{Authority, CertificateHolder, IssueError, IssuedCertificate};
 
 pub(crate) use self::service::IssuerService;
-pub use self::tokens::BadToken;
-use self::tokens::Tokens;
+use self::tokens::JoinTokens;
+pub use self::tokens::ParseTokenError;
 
-/// The files of a CA that `dnc cert ca` made, and how long its certificates are good.
+/// The files of a CA created by `dnc cert ca`, and the lifetime of its certificates.
 #[derive(Clone, Debug)]
 pub struct Issuer {
     /// The CA's certificate.
     pub cert: PathBuf,
-    /// Its key.
+    /// The CA's private key.
     pub key: PathBuf,
-    /// Who may join: a role and a secret on each line. Nobody if there is no file.
+    /// The join token file, with a role and a secret on each line. If the path is empty, no process can join.
     pub join_tokens: PathBuf,
-    /// How long certificates are good.
-    pub valid: Duration,
+    /// The lifetime of issued certificates.
+    pub validity: Duration,
 }
 
-/// Why there is no certificate.
+/// Why a certificate could not be issued.
 #[derive(Debug, thiserror::Error)]
 pub enum IssuerError {
     /// A file cannot be read.
     #[error("failed to read {}", .0.display())]
     Read(PathBuf, #[source] io::Error),
-    /// The CA cannot issue it.
+    /// The CA failed to issue the certificate.
     #[error("failed to issue a certificate with the CA in tls.issuer_cert and tls.issuer_key")]
     Issue(#[from] IssueError),
-    /// Not a list of join tokens.
+    /// The join token file is malformed.
     #[error("invalid join token file {}", .0.display())]
-    Tokens(PathBuf, #[source] BadToken),
+    Tokens(PathBuf, #[source] ParseTokenError),
 }
 
 // === impl Issuer ===
 
 impl Issuer {
-    /// Makes a certificate for a voter that is reached at these hosts. Blocks.
-    pub fn for_voter(&self, name: &str, hosts: &[String]) -> Result<Issued, IssuerError> {
-        Ok(self.authority()?.issue(Role::Meta, name, hosts, self.valid)?)
+    /// Issues a certificate for a voter that is reachable at `hosts`. Blocking.
+    pub fn issue_for_voter(&self, name: &str, hosts: &[String]) -> Result<IssuedCertificate, IssuerError> {
+        Ok(self.authority()?.issue(Role::Meta, name, hosts, self.validity)?)
     }
 
-    /// Finds what keeps others from joining before they try. Blocks.
+    /// Validates the CA and token files, to find errors before a process tries to join. Blocking.
     pub fn check(&self) -> Result<(), IssuerError> {
         self.authority()?;
         self.tokens()?;
         Ok(())
     }
 
-    /// Makes a certificate for a process that has its key. Blocks.
-    fn certify(&self, csr: &[u8], holder: Holder<'_>) -> Result<String, IssuerError> {
-        Ok(self.authority()?.certify(csr, holder, self.valid)?)
+    /// Signs a process's certificate signing request. Blocking.
+    fn certify(&self, csr: &[u8], holder: CertificateHolder<'_>) -> Result<String, IssuerError> {
+        Ok(self.authority()?.sign_csr(csr, holder, self.validity)?)
     }
 
     fn authority(&self) -> Result<Authority, IssuerError> {
         Ok(Authority::open(&read(&self.cert)?, &read(&self.key)?)?)
     }
 
-    fn tokens(&self) -> Result<Tokens, IssuerError> {
+    fn tokens(&self) -> Result<JoinTokens, IssuerError> {
         if self.join_tokens.as_os_str().is_empty() {
-            return Ok(Tokens::default());
+            return Ok(JoinTokens::default());
         }
-        read(&self.join_tokens)?.parse().map_err(|why| IssuerError::Tokens(self.join_tokens.clone(), why))
+        read(&self.join_tokens)?.parse().map_err(|error| IssuerError::Tokens(self.join_tokens.clone(), error))
     }
 }
 
 fn read(path: &Path) -> Result<String, IssuerError> {
-    std::fs::read_to_string(path).map_err(|why| IssuerError::Read(path.to_owned(), why))
+    std::fs::read_to_string(path).map_err(|error| IssuerError::Read(path.to_owned(), error))
 }

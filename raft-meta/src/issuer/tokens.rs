@@ -1,57 +1,60 @@
-//! Join tokens: secrets by which a process without a certificate shows that it belongs to the cluster, one or several for each role.
+//! Join tokens: secrets with which a process that has no certificate proves that it belongs to the cluster. A role can
+//! have several.
 
 use std::str::FromStr;
 
-use dnc_core::access::is_same;
+use dnc_core::access::constant_time_eq;
 use dnc_tls::Role;
 
-/// The roles that can join. Voters have the CA, and operators are people.
-const ROLES: [Role; 2] = [Role::Node, Role::Router];
-/// What is shorter could be guessed.
-const SHORTEST: usize = 16;
+/// The roles that can join with a token. Voters have the CA itself, and operators are people.
+const JOIN_ROLES: [Role; 2] = [Role::Node, Role::Router];
+/// A shorter secret could be guessed.
+const MIN_SECRET_LEN: usize = 16;
 
-/// All that are good.
+/// The valid join tokens, each with its role.
 #[derive(Default)]
-pub(super) struct Tokens(Vec<(Role, String)>);
+pub(super) struct JoinTokens(Vec<(Role, String)>);
 
-/// A line that holds no join token. It is not shown, for it may hold half of one.
+/// The number of a malformed line. The line itself is omitted, because it may contain part of a secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "line {0} is not a join token: expected `node SECRET` or `router SECRET`, with a secret of at least \
-     {SHORTEST} characters"
+     {MIN_SECRET_LEN} characters"
 )]
-pub struct BadToken(usize);
+pub struct ParseTokenError(usize);
 
-/// A role that can join.
-pub(super) fn role(text: &str) -> Option<Role> {
-    ROLES.into_iter().find(|role| role.word() == text)
+/// Parses the name of a role that can join with a token.
+pub(super) fn parse_role(text: &str) -> Option<Role> {
+    JOIN_ROLES.into_iter().find(|role| role.as_str() == text)
 }
 
-// === impl Tokens ===
+// === impl JoinTokens ===
 
-impl Tokens {
-    /// Whether this is one of a role. It takes the same time whichever it is like.
-    pub(super) fn hold(&self, role: Role, secret: &str) -> bool {
-        let ours = self.0.iter().filter(|(of, _)| *of == role);
-        ours.fold(false, |found, (_, known)| found | is_same(known.as_bytes(), secret.as_bytes()))
+impl JoinTokens {
+    /// Whether `secret` is a valid token for `role`. The comparison takes constant time.
+    pub(super) fn verify(&self, role: Role, secret: &str) -> bool {
+        let candidates = self.0.iter().filter(|(token_role, _)| *token_role == role);
+        candidates.fold(false, |matched, (_, token)| matched | constant_time_eq(token.as_bytes(), secret.as_bytes()))
     }
 }
 
-impl FromStr for Tokens {
-    type Err = BadToken;
+impl FromStr for JoinTokens {
+    type Err = ParseTokenError;
 
-    /// Reads one from each line. Empty lines, and those that begin with `#`, hold none.
+    /// Parses one token per line, skipping blank lines and lines that start with `#`.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let lines = text.lines().map(str::trim).enumerate();
-        let tokens = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')).map(|(at, line)| {
+        let tokens = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')).map(|(index, line)| {
             let words: Vec<&str> = line.split_whitespace().collect();
             match words[..] {
-                [of, secret] if secret.len() >= SHORTEST => role(of).map(|role| (role, secret.to_owned())),
+                [role_name, secret] if secret.len() >= MIN_SECRET_LEN => {
+                    parse_role(role_name).map(|role| (role, secret.to_owned()))
+                }
                 _ => None,
             }
-            .ok_or(BadToken(at + 1))
+            .ok_or(ParseTokenError(index + 1))
         });
-        Ok(Tokens(tokens.collect::<Result<_, _>>()?))
+        Ok(JoinTokens(tokens.collect::<Result<_, _>>()?))
     }
 }
 
@@ -63,25 +66,25 @@ mod tests {
     const SECOND: &str = "fedcba9876543210";
 
     #[test]
-    fn each_token_of_a_role_is_good_for_that_role_alone() {
+    fn token_is_valid_only_for_its_role() {
         let text = format!(
             "# both are good until all nodes have the second\nnode {FIRST}\nnode  {SECOND}\n\nrouter 16-characters-it-has\n"
         );
-        let tokens: Tokens = text.parse().unwrap();
-        assert!(tokens.hold(Role::Node, FIRST) && tokens.hold(Role::Node, SECOND));
-        assert!(!tokens.hold(Role::Router, FIRST) && tokens.hold(Role::Router, "16-characters-it-has"));
+        let tokens: JoinTokens = text.parse().unwrap();
+        assert!(tokens.verify(Role::Node, FIRST) && tokens.verify(Role::Node, SECOND));
+        assert!(!tokens.verify(Role::Router, FIRST) && tokens.verify(Role::Router, "16-characters-it-has"));
         for wrong in ["", "0123456789abcde", "0123456789abcdeg"] {
-            assert!(!tokens.hold(Role::Node, wrong), "{wrong}");
+            assert!(!tokens.verify(Role::Node, wrong), "{wrong}");
         }
-        assert!(!Tokens::default().hold(Role::Node, ""));
+        assert!(!JoinTokens::default().verify(Role::Node, ""));
     }
 
     #[test]
-    fn a_line_that_holds_no_token_is_named_and_not_shown() {
+    fn parse_error_has_line_number_but_no_secret() {
         for bad in ["meta 0123456789abcdef", "node short", "0123456789abcdef", "node 0123456789abcdef more"] {
-            let why = format!("router {FIRST}\n{bad}\n").parse::<Tokens>().err().unwrap();
-            assert_eq!(why, BadToken(2));
-            assert!(!why.to_string().contains("0123"), "{why}");
+            let error = format!("router {FIRST}\n{bad}\n").parse::<JoinTokens>().err().unwrap();
+            assert_eq!(error, ParseTokenError(2));
+            assert!(!error.to_string().contains("0123"), "{error}");
         }
     }
 }

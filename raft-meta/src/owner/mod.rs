@@ -1,5 +1,5 @@
-//! Whose data a folder holds: asked before anything in it is opened for writing, so that a folder that was given by mistake is
-//! refused as it is, and never taken for one whose data was lost.
+//! Determines which process owns a data directory. This runs before anything is opened for writing, so that a directory
+//! configured by mistake is rejected unmodified and never treated as having lost its data.
 //!
 //! `dnc_data_dir` reads the owner file. This module adds the checks that need the store or the network.
 
@@ -10,73 +10,72 @@ use std::path::Path;
 use std::time::Duration;
 
 use dnc_consensus::ClusterId;
-use dnc_data_dir::{Found, NotOurs, Owner};
+use dnc_data_dir::{Owner, Ownership, OwnershipError};
 use dnc_meta_client::channel;
-use dnc_meta_client::discovery::most;
+use dnc_meta_client::discovery::majority;
 use dnc_proto::internal::meta_service_client::MetaServiceClient;
 use dnc_proto::internal::{HelloRequest, HelloResponse};
 use dnc_tls::Tls;
 use futures::future::join_all;
 use tokio::time::timeout;
 
-/// Time for the voters to say which cluster they belong to.
-const ANSWER: Duration = Duration::from_secs(1);
+const HELLO_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What a folder says of itself; of several only if it was used by mistake before. Reads, and changes nothing. Blocks.
-pub fn find(folder: &Path) -> Result<Vec<Found>, NotOurs> {
-    dnc_data_dir::find(folder, store::owners)
+/// Returns the owners recorded in `dir`. There are several only if it was once used by mistake. Read-only and blocking.
+pub fn find(dir: &Path) -> Result<Vec<Ownership>, OwnershipError> {
+    dnc_data_dir::find(dir, store::owners)
 }
 
-/// Makes sure that a folder may be used by who was given it; what it says, if anything. Changes nothing. Blocks.
-pub fn check(folder: &Path, ours: Owner) -> Result<Option<Found>, NotOurs> {
-    let found = find(folder)?;
-    if let Some(found) = found.iter().find(|found| found.owner.is_like(ours)) {
-        return Ok(Some(*found));
+/// Verifies that `ours` may use `dir`, and returns the recorded owner, if any. Read-only and blocking.
+pub fn check(dir: &Path, ours: Owner) -> Result<Option<Ownership>, OwnershipError> {
+    let recorded = find(dir)?;
+    if let Some(recorded) = recorded.iter().find(|recorded| recorded.owner.is_compatible_with(ours)) {
+        return Ok(Some(*recorded));
     }
-    let folder = folder.to_owned();
-    match found.first().map(|found| found.owner) {
+    let dir = dir.to_owned();
+    match recorded.first().map(|recorded| recorded.owner) {
         None => Ok(None),
-        Some(Owner::Backups) => Err(NotOurs::Backups { folder, ours }),
-        Some(theirs) => Err(NotOurs::Other { folder, theirs, ours }),
+        Some(Owner::Backups) => Err(OwnershipError::Backups { dir, ours }),
+        Some(theirs) => Err(OwnershipError::OtherOwner { dir, theirs, ours }),
     }
 }
 
-/// The same, and that it is of the cluster of these voters, each `host:port`, and of no node that runs: as far as they answer.
-/// To be asked before the process answers anybody.
-pub async fn admit(folder: &Path, ours: Owner, voters: &[String], tls: &Tls) -> Result<Option<Found>, NotOurs> {
-    let found = check(folder, ours)?;
-    let Some(Found { owner, cluster: Some(cluster) }) = found else { return Ok(found) };
-    let Some(theirs) = cluster_of_most(voters, tls).await else { return Ok(found) };
-    let folder = || folder.to_owned();
+/// Like [`check`], but also verifies that `dir` belongs to the cluster of `voters` (each `host:port`) and not to a
+/// running node. These checks are skipped if the peers do not respond. Call it before the process serves any requests.
+pub async fn admit(dir: &Path, ours: Owner, voters: &[String], tls: &Tls) -> Result<Option<Ownership>, OwnershipError> {
+    let recorded = check(dir, ours)?;
+    let Some(Ownership { owner, cluster: Some(cluster) }) = recorded else { return Ok(recorded) };
+    let Some(theirs) = majority_cluster(voters, tls).await else { return Ok(recorded) };
+    let dir = || dir.to_owned();
     if theirs != cluster {
-        return Err(NotOurs::OtherCluster { folder: folder(), cluster, theirs, ours });
+        return Err(OwnershipError::OtherCluster { dir: dir(), cluster, theirs, ours });
     }
     if let Owner::Node(Some(node)) = owner
-        && let Some(address) = duplicate::answers(node, cluster, voters, tls).await
+        && let Some(address) = duplicate::find_running_node(node, cluster, voters, tls).await
     {
-        return Err(NotOurs::Runs { folder: folder(), node, address });
+        return Err(OwnershipError::AlreadyRunning { dir: dir(), node, address });
     }
-    Ok(found)
+    Ok(recorded)
 }
 
-/// Whether one of these voters serves whoever reaches it, and says that this is meant.
+/// Whether any of these voters reports that it deliberately accepts unauthenticated connections.
 pub async fn is_open(voters: &[String]) -> bool {
-    hello(voters, &Tls::clear()).await.iter().any(|voter| voter.is_open)
+    hello(voters, &Tls::plaintext()).await.iter().any(|voter| voter.is_open)
 }
 
-/// The cluster of more than half of these voters, if so many agree.
-async fn cluster_of_most(voters: &[String], tls: &Tls) -> Option<ClusterId> {
-    let heard = hello(voters, tls).await;
-    most(heard.iter().filter_map(|voter| voter.cluster.parse().ok()), voters.len())
+/// The cluster that more than half of these voters report, if any.
+async fn majority_cluster(voters: &[String], tls: &Tls) -> Option<ClusterId> {
+    let responses = hello(voters, tls).await;
+    majority(responses.iter().filter_map(|voter| voter.cluster.parse().ok()), voters.len())
 }
 
-/// What those of the voters say that answer.
+/// Queries all voters, and returns the responses of the reachable ones.
 async fn hello(voters: &[String], tls: &Tls) -> Vec<HelloResponse> {
-    let asked = voters.iter().map(|address| async move {
+    let requests = voters.iter().map(|address| async move {
         let mut service = MetaServiceClient::new(channel(tls, address).ok()?);
-        Some(timeout(ANSWER, service.hello(HelloRequest::default())).await.ok()?.ok()?.into_inner())
+        Some(timeout(HELLO_TIMEOUT, service.hello(HelloRequest::default())).await.ok()?.ok()?.into_inner())
     });
-    join_all(asked).await.into_iter().flatten().collect()
+    join_all(requests).await.into_iter().flatten().collect()
 }
 
 #[cfg(test)]

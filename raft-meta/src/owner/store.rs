@@ -4,28 +4,30 @@ use std::path::Path;
 
 use dnc_consensus::{ClusterId, Store};
 use dnc_core::codec;
-use dnc_data_dir::{Found, NODE_IDENTITY, NodeIdentity, Owner};
+use dnc_data_dir::{NODE_IDENTITY, NodeIdentity, Owner, Ownership};
 
-use crate::bootstrap::{BOOTSTRAP, Bootstrap, IDENTITY, Identity};
+use crate::bootstrap::{BOOTSTRAP_KEY, Bootstrap, IDENTITY_KEY, Identity};
 
-/// By what a voter and a node keep in their store. One that was used by both is either's if both joined a cluster with it.
-pub(super) fn owners(folder: &Path) -> Vec<Found> {
-    let Ok([voter, agreed, node]) = Store::peek(folder, [IDENTITY, BOOTSTRAP, NODE_IDENTITY]) else {
-        // Damaged, perhaps: whoever opens it sees to that.
+/// Reads the voter and node identities in the store. If it has both, they both count only if both joined a cluster.
+pub(super) fn owners(dir: &Path) -> Vec<Ownership> {
+    let Ok([voter, bootstrap, node]) = Store::peek(dir, [IDENTITY_KEY, BOOTSTRAP_KEY, NODE_IDENTITY]) else {
+        // The store may be corrupt, which is handled when it is opened.
         return Vec::new();
     };
-    let voter = voter.and_then(|bytes| codec::open::<Identity>(&bytes).ok());
-    let agreed = agreed.and_then(|bytes| codec::open::<Bootstrap>(&bytes).ok());
-    let node = node.and_then(|bytes| codec::open::<NodeIdentity>(&bytes).ok());
-    let voter = voter
-        .map(|voter| Found { owner: Owner::Voter(voter.voter), cluster: agreed.map(|agreed| agreed.cluster_id()) });
-    let node = node.map(|NodeIdentity { cluster, node }| Found {
+    let voter = voter.and_then(|bytes| codec::decode_stored::<Identity>(&bytes).ok());
+    let bootstrap = bootstrap.and_then(|bytes| codec::decode_stored::<Bootstrap>(&bytes).ok());
+    let node = node.and_then(|bytes| codec::decode_stored::<NodeIdentity>(&bytes).ok());
+    let voter = voter.map(|voter| Ownership {
+        owner: Owner::Voter(voter.voter),
+        cluster: bootstrap.map(|bootstrap| bootstrap.cluster_id()),
+    });
+    let node = node.map(|NodeIdentity { cluster, node }| Ownership {
         owner: Owner::Node(Some(node)),
         cluster: Some(ClusterId(cluster)),
     });
-    let mut found: Vec<Found> = voter.into_iter().chain(node).collect();
-    if found.iter().any(|found| found.cluster.is_some()) {
-        found.retain(|found| found.cluster.is_some());
+    let mut recorded: Vec<Ownership> = voter.into_iter().chain(node).collect();
+    if recorded.iter().any(|recorded| recorded.cluster.is_some()) {
+        recorded.retain(|recorded| recorded.cluster.is_some());
     }
-    found
+    recorded
 }

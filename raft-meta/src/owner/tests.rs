@@ -1,4 +1,4 @@
-//! Folders of everybody, given to everybody.
+//! Tests of the ownership check, for each kind of data directory and each kind of process.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -8,134 +8,136 @@ use dnc_core::codec;
 use dnc_data_dir::{NODE_CARD, NODE_IDENTITY, NodeIdentity, write};
 
 use super::*;
-use crate::bootstrap::{self, Bootstrap, Joined};
+use crate::bootstrap::{self, Bootstrap, JoinRecord};
 
 const CLUSTER: ClusterId = ClusterId(7);
 
-fn cluster_of(folder: &Path, ours: Owner) -> Option<ClusterId> {
-    check(folder, ours).expect("its own").and_then(|found| found.cluster)
+fn cluster_of(dir: &Path, ours: Owner) -> Option<ClusterId> {
+    check(dir, ours).expect("the owner should be accepted").and_then(|recorded| recorded.cluster)
 }
 
-fn folder() -> tempfile::TempDir {
-    tempfile::tempdir().expect("folder")
+fn temp_dir() -> tempfile::TempDir {
+    tempfile::tempdir().expect("a temp dir")
 }
 
-fn store(folder: &Path) -> Store {
-    Store::open(folder, StoreOptions::default()).expect("open")
+fn open_store(dir: &Path) -> Store {
+    Store::open(dir, StoreOptions::default()).expect("open")
 }
 
-/// As a release wrote it that did not mark its folders.
-fn of_voter(folder: &Path, id: u64) -> ClusterId {
-    let store = store(folder);
-    let me = bootstrap::identity(&store, id).expect("made");
-    let agreed = Bootstrap::of(BTreeMap::from([(id, me.incarnation)]));
-    let cluster = agreed.cluster_id();
-    bootstrap::keep(&store, &Joined::founder(agreed)).expect("kept");
+/// Writes a voter's store without an owner file, as older releases did.
+fn init_voter_dir(dir: &Path, id: u64) -> ClusterId {
+    let store = open_store(dir);
+    let me = bootstrap::load_or_create_identity(&store, id).expect("created");
+    let initial = Bootstrap::new(BTreeMap::from([(id, me.incarnation)]));
+    let cluster = initial.cluster_id();
+    bootstrap::save_join_record(&store, &JoinRecord::initial(initial)).expect("saved");
     cluster
 }
 
-fn of_node(folder: &Path, id: NodeId) {
-    store(folder)
+fn init_node_dir(dir: &Path, id: NodeId) {
+    open_store(dir)
         .local_put_sync(NODE_IDENTITY, &codec::encode(&NodeIdentity { cluster: CLUSTER.0, node: id }))
         .expect("put");
 }
 
-/// Why a folder is refused; nothing in it has changed.
-fn refused(folder: &Path, ours: Owner) -> String {
-    let names = || {
-        let entries = fs::read_dir(folder).expect("listed").map(|entry| entry.expect("entry"));
-        entries.map(|entry| (entry.file_name(), entry.metadata().expect("told").len())).collect::<BTreeMap<_, _>>()
+/// Returns the rejection message, and asserts that the directory is unchanged.
+fn rejection(dir: &Path, ours: Owner) -> String {
+    let file_sizes = || {
+        let entries = fs::read_dir(dir).expect("listed").map(|entry| entry.expect("entry"));
+        entries.map(|entry| (entry.file_name(), entry.metadata().expect("metadata").len())).collect::<BTreeMap<_, _>>()
     };
-    let before = names();
-    let why = check(folder, ours).expect_err("refused").to_string();
-    assert_eq!(names(), before);
-    why.replace(&folder.display().to_string(), "F")
+    let before = file_sizes();
+    let message = check(dir, ours).expect_err("the directory should be rejected").to_string();
+    assert_eq!(file_sizes(), before);
+    message.replace(&dir.display().to_string(), "F")
 }
 
 #[test]
-fn a_folder_without_a_mark_is_known_by_its_store() {
-    let (voter, node) = (folder(), folder());
-    let cluster = of_voter(voter.path(), 2);
-    of_node(node.path(), 6);
+fn dir_without_owner_file_is_identified_by_store() {
+    let (voter, node) = (temp_dir(), temp_dir());
+    let cluster = init_voter_dir(voter.path(), 2);
+    init_node_dir(node.path(), 6);
     assert_eq!(cluster_of(voter.path(), Owner::Voter(2)), Some(cluster));
     assert_eq!(cluster_of(node.path(), Owner::Node(None)), Some(CLUSTER));
     assert_eq!(
-        refused(node.path(), Owner::Voter(2)),
+        rejection(node.path(), Owner::Voter(2)),
         "data directory F belongs to node 6, but this process is meta voter 2: start it with its own data directory, \
          or with an empty one if it has none yet"
     );
     assert!(
-        refused(voter.path(), Owner::Voter(3)).contains("belongs to meta voter 2, but this process is meta voter 3")
+        rejection(voter.path(), Owner::Voter(3)).contains("belongs to meta voter 2, but this process is meta voter 3")
     );
-    assert!(refused(voter.path(), Owner::Node(None)).contains("belongs to meta voter 2, but this process is a node"));
-    assert!(refused(voter.path(), Owner::Dev).contains("but this process is a `dnc dev` cluster"));
+    assert!(rejection(voter.path(), Owner::Node(None)).contains("belongs to meta voter 2, but this process is a node"));
+    assert!(rejection(voter.path(), Owner::Dev).contains("but this process is a `dnc dev` cluster"));
 }
 
 #[test]
-fn a_node_that_was_once_started_as_a_voter_by_mistake_is_a_node() {
-    let folder = folder();
-    of_node(folder.path(), 6);
-    bootstrap::identity(&store(folder.path()), 2).expect("made");
-    assert_eq!(cluster_of(folder.path(), Owner::Node(None)), Some(CLUSTER));
-    assert!(refused(folder.path(), Owner::Voter(2)).contains("belongs to node 6"));
+fn node_dir_once_opened_by_voter_still_belongs_to_node() {
+    let dir = temp_dir();
+    init_node_dir(dir.path(), 6);
+    bootstrap::load_or_create_identity(&open_store(dir.path()), 2).expect("created");
+    assert_eq!(cluster_of(dir.path(), Owner::Node(None)), Some(CLUSTER));
+    assert!(rejection(dir.path(), Owner::Voter(2)).contains("belongs to node 6"));
 }
 
 #[test]
-fn a_mark_is_taken_at_its_word_and_a_damaged_one_is_none() {
-    let folder = folder();
-    of_node(folder.path(), 6);
-    write(folder.path(), Owner::Node(Some(6)), CLUSTER);
-    let mark = folder.path().join("dnc.owner");
-    let text = fs::read_to_string(&mark).expect("written");
+fn owner_file_is_trusted_unless_corrupt() {
+    let dir = temp_dir();
+    init_node_dir(dir.path(), 6);
+    write(dir.path(), Owner::Node(Some(6)), CLUSTER);
+    let owner_file = dir.path().join("dnc.owner");
+    let text = fs::read_to_string(&owner_file).expect("written");
     assert!(text.contains(r#""role":"node","id":6,"cluster":"00000000000000000000000000000007""#), "{text}");
-    let found = vec![Found { owner: Owner::Node(Some(6)), cluster: Some(CLUSTER) }];
-    assert_eq!(find(folder.path()).expect("read"), found);
-    // A later release may add to it.
-    fs::write(&mark, text.replacen('{', r#"{"more":[1],"#, 1)).expect("changed");
-    assert_eq!(find(folder.path()).expect("read"), found);
-    fs::write(&mark, &text[..9]).expect("cut");
-    assert_eq!(find(folder.path()).expect("read"), found, "by the store");
+    let recorded = vec![Ownership { owner: Owner::Node(Some(6)), cluster: Some(CLUSTER) }];
+    assert_eq!(find(dir.path()).expect("read"), recorded);
+    // A later release may add fields.
+    fs::write(&owner_file, text.replacen('{', r#"{"more":[1],"#, 1)).expect("changed");
+    assert_eq!(find(dir.path()).expect("read"), recorded);
+    fs::write(&owner_file, &text[..9]).expect("truncated");
+    assert_eq!(find(dir.path()).expect("read"), recorded, "should fall back to the store");
 }
 
 #[test]
-fn a_folder_of_a_newer_release_is_refused_whatever_else_it_says() {
-    let folder = folder();
-    fs::write(folder.path().join("dnc.owner"), r#"{"format":9,"release":"7.1.0","role":"witness"}"#).expect("written");
+fn dir_in_newer_format_is_always_rejected() {
+    let dir = temp_dir();
+    fs::write(dir.path().join("dnc.owner"), r#"{"format":9,"release":"7.1.0","role":"witness"}"#).expect("written");
     for ours in [Owner::Voter(1), Owner::Node(None), Owner::Dev] {
-        let why = refused(folder.path(), ours);
-        assert!(why.contains("written by dnc 7.1.0 in a format that this release"), "{why}");
-        assert!(why.ends_with("start it with dnc 7.1.0"), "{why}");
+        let message = rejection(dir.path(), ours);
+        assert!(message.contains("written by dnc 7.1.0 in a format that this release"), "{message}");
+        assert!(message.ends_with("start it with dnc 7.1.0"), "{message}");
     }
 }
 
 #[test]
-fn what_is_no_store_is_known_by_what_lies_in_it() {
-    let [dev, backups, lost, empty] = [(); 4].map(|()| folder());
+fn dir_without_store_is_identified_by_its_files() {
+    let [dev, backups, lost, empty] = [(); 4].map(|()| temp_dir());
     for part in ["meta-1", "node-1"] {
-        fs::create_dir(dev.path().join(part)).expect("made");
+        fs::create_dir(dev.path().join(part)).expect("created");
     }
     let backup = backups.path().join("20261109T010203Z-0a1b2c3d");
-    fs::create_dir(&backup).expect("made");
+    fs::create_dir(&backup).expect("created");
     fs::write(backup.join("manifest.json"), "{}").expect("written");
     fs::write(lost.path().join(NODE_CARD), "").expect("written");
     fs::write(empty.path().join("notes.txt"), "").expect("written");
     assert_eq!(cluster_of(dev.path(), Owner::Dev), None);
     assert!(
-        refused(dev.path(), Owner::Node(None)).contains("belongs to a `dnc dev` cluster, but this process is a node")
+        rejection(dev.path(), Owner::Node(None)).contains("belongs to a `dnc dev` cluster, but this process is a node")
     );
-    assert!(refused(backups.path(), Owner::Node(None)).contains("contains backups, but this process is a node: start"));
+    assert!(
+        rejection(backups.path(), Owner::Node(None)).contains("contains backups, but this process is a node: start")
+    );
     assert_eq!(cluster_of(lost.path(), Owner::Node(None)), None);
-    assert!(refused(lost.path(), Owner::Voter(1)).contains("belongs to a node, but this process is meta voter 1"));
+    assert!(rejection(lost.path(), Owner::Voter(1)).contains("belongs to a node, but this process is meta voter 1"));
     for ours in [Owner::Voter(1), Owner::Node(None), Owner::Dev] {
-        assert_eq!(check(empty.path(), ours).expect("nobody's"), None);
-        assert_eq!(check(&empty.path().join("not there"), ours).expect("nobody's"), None);
+        assert_eq!(check(empty.path(), ours).expect("an unowned directory is accepted"), None);
+        assert_eq!(check(&empty.path().join("not there"), ours).expect("an unowned directory is accepted"), None);
     }
 }
 
 #[test]
-fn a_cluster_is_that_of_most_voters_or_none() {
-    let of = |clusters: &[u128]| most(clusters.iter().copied().map(ClusterId), 3);
-    assert_eq!(of(&[7, 8, 7]), Some(ClusterId(7)));
-    assert_eq!(of(&[7, 8]), None);
-    assert_eq!(of(&[]), None);
+fn cluster_id_requires_majority_of_voters() {
+    let majority_of = |clusters: &[u128]| majority(clusters.iter().copied().map(ClusterId), 3);
+    assert_eq!(majority_of(&[7, 8, 7]), Some(ClusterId(7)));
+    assert_eq!(majority_of(&[7, 8]), None);
+    assert_eq!(majority_of(&[]), None);
 }

@@ -1,9 +1,10 @@
-//! Moves replicas and leaderships: what a plan says, and what a node that stays away or is damaged, or a shard that was
-//! recovered, makes necessary.
+//! Moves replicas and shard leaders: to execute a plan, to replace a node that is down or corrupt, and to restore the
+//! replicas of a recovered shard.
 //!
-//! Only the voter that leads does it. It looks at what the nodes say, has the next safe step decided by pure functions
-//! (`dnc_core::moving`), does it, and forgets: its successor sees from the groups themselves how far they are. Two
-//! leaders at a time do no harm, for a group takes a change only if it is as the change expects it.
+//! Only the meta leader does this. It polls the nodes, computes the next safe step with the pure functions of
+//! `dnc_core::moving`, and executes it. It stores no progress, since its successor can read that from the shards' Raft
+//! groups. Overlapping leaders are harmless, because a group accepts a change only if its membership is the one that
+//! the change expects.
 
 mod observe;
 
@@ -11,11 +12,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use dnc_core::catalog::moves::MAX_MOVES;
-use dnc_core::catalog::{Catalog, Change, Duty, Move, Plan, Purpose};
+use dnc_core::catalog::{Catalog, Change, Move, NodeMode, Plan, PlanInfo};
 use dnc_core::ids::{NodeId, RequestId, ShardId};
-use dnc_core::moving::turn::turn;
-use dnc_core::moving::{MOVES_AT_ONCE, automatic, lead, plan, repair, step};
-use dnc_meta_client::nodes::{self, Dial};
+use dnc_core::moving::schedule::select_moves;
+use dnc_core::moving::{MAX_CONCURRENT_MOVES, automatic, lead, plan, repair, step};
+use dnc_meta_client::nodes::{self, NodeConnector};
 use dnc_proto::internal as wire;
 use dnc_proto::internal::change_group_request::Change as GroupChange;
 use dnc_proto::internal::change_group_response::Outcome;
@@ -24,148 +25,155 @@ use futures::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
 
-use self::observe::{Connections, Seen};
-use crate::liveness::{LivenessChanges, SilenceLog};
+use self::observe::{Connections, ReplicaReport};
+use crate::liveness::{LivenessChanges, LivenessTracker};
 use crate::options::Options;
-use crate::reconcile::Voter;
+use crate::reconcile::VoterContext;
 
-/// Pause between two looks while replicas move, and while they do not.
-const BUSY: Duration = Duration::from_millis(250);
-const IDLE: Duration = Duration::from_secs(1);
-/// Time for one change of a group.
-const CHANGE: Duration = Duration::from_secs(5);
-/// Leaderships are made even only while every node has answered for so long: not during a restart of one after another.
-const CALM: Duration = Duration::from_secs(10);
+/// The polling intervals with and without a running plan.
+const BUSY_POLL_INTERVAL: Duration = Duration::from_millis(250);
+const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The timeout of one membership or leader change in a shard's group.
+const GROUP_CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Leaders are balanced only after all nodes have been reachable for this long, to avoid doing it during a rolling
+/// restart.
+const STABLE_PERIOD: Duration = Duration::from_secs(10);
 
 impl Options {
-    /// What is done for nodes, as a voter was told.
-    pub(crate) fn care(&self) -> RepairPolicy {
-        let Self { replace_after_s, repairs_at_once, auto_rebalance, .. } = *self;
-        RepairPolicy { replace_after: Duration::from_secs(replace_after_s), repairs_at_once, auto_rebalance }
+    pub(crate) fn repair_policy(&self) -> RepairPolicy {
+        let Self { replace_after_s, repairs_at_once: max_concurrent_repairs, auto_rebalance, .. } = *self;
+        RepairPolicy { replace_after: Duration::from_secs(replace_after_s), max_concurrent_repairs, auto_rebalance }
     }
 }
 
-/// What is done for nodes that stay away or are damaged.
+/// Settings for the automatic handling of down, corrupt and new nodes.
 #[derive(Clone, Copy, Debug)]
 pub struct RepairPolicy {
-    /// A node that has been away for so long has its replicas made anew elsewhere, unless this is zero.
+    /// A node's replicas are rebuilt elsewhere after it has been down for this long. Zero means never.
     pub replace_after: Duration,
-    /// Damaged nodes that may be repaired at a time.
-    pub repairs_at_once: usize,
+    /// How many corrupt nodes may be repaired concurrently.
+    pub max_concurrent_repairs: usize,
     /// Whether replicas are moved onto new nodes without an operator.
     pub auto_rebalance: bool,
 }
 
-/// What the leader remembers between two looks. A new leader begins anew.
-struct Watch {
+/// The leader's state between polls. A new leader starts from scratch.
+struct Rebalancer {
     connections: Connections,
-    /// When each node answered last; since this leader leads at the earliest.
-    answered: BTreeMap<NodeId, Instant>,
-    /// Since when all nodes have answered.
-    calm_since: Option<Instant>,
+    /// When each node last responded. Never earlier than the start of this voter's leadership.
+    last_response: BTreeMap<NodeId, Instant>,
+    /// Since when all nodes have been responding.
+    all_up_since: Option<Instant>,
     /// Since when each node has been responding with a writable disk.
     up_since: BTreeMap<NodeId, Instant>,
-    /// What the repair of each damaged node waits for, so that it is logged once.
-    waits: BTreeMap<NodeId, repair::Waiting>,
-    /// Nodes that have fallen silent, and who led each shard last, so that each change is logged once.
-    attendance: SilenceLog,
+    /// What each corrupt node's repair is waiting for, so that it is logged once.
+    repair_waits: BTreeMap<NodeId, repair::RepairBlocker>,
+    /// The unreachable nodes and each shard's last leader, so that each change is logged once.
+    liveness: LivenessTracker,
     leaders: BTreeMap<ShardId, NodeId>,
 }
 
-/// Carries out what is to be moved whenever this voter leads; for ever. Nodes are reached by `dial`.
-pub async fn run<V: Voter>(voter: &V, dial: &Dial, care: RepairPolicy) {
-    let mut watch: Option<Watch> = None;
+/// Runs the rebalancer whenever this voter is the leader. Never returns.
+pub async fn run<V: VoterContext>(voter: &V, dial: &NodeConnector, policy: RepairPolicy) {
+    let mut rebalancer: Option<Rebalancer> = None;
     loop {
         let catalog = voter.catalog();
-        if !voter.leads() || catalog.shard_map.replicas.is_empty() {
-            watch = None;
-            sleep(IDLE).await;
+        if !voter.is_leader() || catalog.shard_map.replicas.is_empty() {
+            rebalancer = None;
+            sleep(IDLE_POLL_INTERVAL).await;
             continue;
         }
-        let watch = watch.get_or_insert_with(|| Watch::new(dial.clone()));
-        let seen = watch.look(&catalog).await;
+        let rebalancer = rebalancer.get_or_insert_with(|| Rebalancer::new(dial.clone()));
+        let report = rebalancer.poll_nodes(&catalog).await;
         if let Some(plan) = &catalog.moves.plan {
-            watch.advance(voter, &catalog, plan, &seen).await;
+            rebalancer.advance(voter, &catalog, plan, &report).await;
         }
-        if let Some(change) = watch.repair(voter, &catalog, &seen, care.repairs_at_once) {
+        if let Some(change) = rebalancer.next_repair(voter, &catalog, &report, policy.max_concurrent_repairs) {
             voter.propose(&change).await;
         } else if catalog.moves.plan.is_none()
-            && let Some(change) = watch
-                .refill(voter, &catalog, &seen)
-                .or_else(|| watch.replacement(voter, &catalog, care.replace_after))
-                .or_else(|| watch.improvement(voter, &catalog, care.auto_rebalance))
+            && let Some(change) = rebalancer
+                .refill_plan(voter, &catalog, &report)
+                .or_else(|| rebalancer.replacement_plan(voter, &catalog, policy.replace_after))
+                .or_else(|| rebalancer.improvement_plan(voter, &catalog, policy.auto_rebalance))
         {
             voter.propose(&change).await;
-        } else if let Some(id) = stalled_optional_plan(&catalog, &watch.away())
-            && watch.replacement(voter, &catalog, care.replace_after).is_some()
+        } else if let Some(id) = stalled_optional_plan(&catalog, &rebalancer.down_nodes())
+            && rebalancer.replacement_plan(voter, &catalog, policy.replace_after).is_some()
         {
             // Only one plan runs at a time, so this one would block the replacement until its target returns.
             warn!(plan = %id, "canceling an automatic plan whose target node is down");
             voter.propose(&Change::CancelPlan { id }).await;
         }
-        watch.spread_leaders(&catalog, &seen).await;
-        sleep(if catalog.moves.plan.is_some() { BUSY } else { IDLE }).await;
+        rebalancer.spread_leaders(&catalog, &report).await;
+        sleep(if catalog.moves.plan.is_some() { BUSY_POLL_INTERVAL } else { IDLE_POLL_INTERVAL }).await;
     }
 }
 
-/// The first of the nodes that a recovery is to give up and that answers this voter all the same; none if it was done before.
-pub async fn answering(catalog: &Catalog, recovery: RequestId, lost: &BTreeSet<NodeId>, tls: &Tls) -> Option<NodeId> {
+/// Returns the first node that a recovery declares `lost` but that still responds to this voter. `None` also if the
+/// recovery was already applied.
+pub async fn find_reachable_lost_node(
+    catalog: &Catalog,
+    recovery: RequestId,
+    lost: &BTreeSet<NodeId>,
+    tls: &Tls,
+) -> Option<NodeId> {
     if catalog.recoveries.past.iter().any(|past| past.id == recovery) {
         return None;
     }
-    let seen = Connections::new(nodes::tcp(tls)).look(catalog).await;
-    lost.iter().copied().find(|node| seen.replicas.contains_key(node))
+    let report = Connections::new(nodes::tcp(tls)).poll(catalog).await;
+    lost.iter().copied().find(|node| report.replicas.contains_key(node))
 }
 
-// === impl Watch ===
+// === impl Rebalancer ===
 
-impl Watch {
-    fn new(dial: Dial) -> Self {
+impl Rebalancer {
+    fn new(dial: NodeConnector) -> Self {
         Self {
             connections: Connections::new(dial),
-            answered: BTreeMap::new(),
-            calm_since: None,
+            last_response: BTreeMap::new(),
+            all_up_since: None,
             up_since: BTreeMap::new(),
-            waits: BTreeMap::new(),
-            attendance: SilenceLog::default(),
+            repair_waits: BTreeMap::new(),
+            liveness: LivenessTracker::default(),
             leaders: BTreeMap::new(),
         }
     }
 
-    async fn look(&mut self, catalog: &Catalog) -> Seen {
-        let seen = self.connections.look(catalog).await;
+    async fn poll_nodes(&mut self, catalog: &Catalog) -> ReplicaReport {
+        let report = self.connections.poll(catalog).await;
         let now = Instant::now();
-        self.answered.retain(|node, _| catalog.nodes.contains_key(node));
+        self.last_response.retain(|node, _| catalog.nodes.contains_key(node));
         for node in catalog.nodes.keys() {
-            let known = self.answered.entry(*node).or_insert(now);
-            if seen.replicas.contains_key(node) {
-                *known = now;
+            let last = self.last_response.entry(*node).or_insert(now);
+            if report.replicas.contains_key(node) {
+                *last = now;
             }
         }
-        let all = catalog.nodes.keys().all(|node| seen.replicas.contains_key(node));
-        self.calm_since = all.then(|| self.calm_since.unwrap_or(now));
-        let up = seen.replicas.keys().filter(|node| !seen.ailing.contains(node));
+        let all_up = catalog.nodes.keys().all(|node| report.replicas.contains_key(node));
+        self.all_up_since = all_up.then(|| self.all_up_since.unwrap_or(now));
+        let up = report.replicas.keys().filter(|node| !report.unhealthy.contains(node));
         self.up_since = up.map(|node| (*node, self.up_since.get(node).copied().unwrap_or(now))).collect();
-        self.tell(catalog, &seen);
-        seen
+        self.log_changes(catalog, &report);
+        report
     }
 
-    /// Says in the log what has changed, once for the whole cluster.
-    fn tell(&mut self, catalog: &Catalog, seen: &Seen) {
-        let LivenessChanges { gone, back } = self.attendance.see(self.away(), |node| catalog.nodes.contains_key(&node));
-        for node in gone.iter().filter_map(|node| catalog.nodes.get(node)) {
+    /// Logs changes in reachability and shard leaders, once for the whole cluster.
+    fn log_changes(&mut self, catalog: &Catalog, report: &ReplicaReport) {
+        let LivenessChanges { down, recovered } =
+            self.liveness.update(self.down_nodes(), |node| catalog.nodes.contains_key(&node));
+        for node in down.iter().filter_map(|node| catalog.nodes.get(node)) {
             let replicas = catalog.shard_map.shards_of(node.id).count();
             warn!(node = node.id, address = node.addresses.service, replicas, "node is unreachable");
         }
-        for node in back {
+        for node in recovered {
             info!(node, "node is reachable again");
         }
         let leaders =
-            (0..catalog.shard_map.shards()).map(ShardId).filter_map(|shard| Some((shard, seen.leads(shard)?)));
+            (0..catalog.shard_map.shards()).map(ShardId).filter_map(|shard| Some((shard, report.leader_id(shard)?)));
         let changed: Vec<String> = leaders
-            .filter_map(|(shard, now)| {
-                let before = self.leaders.insert(shard, now).filter(|before| *before != now)?;
-                Some(format!("{shard}: {before} to {now}"))
+            .filter_map(|(shard, leader)| {
+                let before = self.leaders.insert(shard, leader).filter(|before| *before != leader)?;
+                Some(format!("{shard}: {before} to {leader}"))
             })
             .collect();
         if !changed.is_empty() {
@@ -173,41 +181,53 @@ impl Watch {
         }
     }
 
-    /// One step of each move that is under way.
-    async fn advance<V: Voter>(&mut self, voter: &V, catalog: &Catalog, plan: &Plan, seen: &Seen) {
-        let groups = plan.left.iter().filter_map(|step| Some((step.shard, seen.group(step.shard)?.0))).collect();
+    /// Runs one step of each move in progress.
+    async fn advance<V: VoterContext>(&mut self, voter: &V, catalog: &Catalog, plan: &Plan, report: &ReplicaReport) {
+        let groups = plan.remaining.iter().filter_map(|step| Some((step.shard, report.group(step.shard)?.0))).collect();
         let mut steps = Vec::new();
         let mut dropped = BTreeMap::new();
-        for step in turn(&plan.left, &groups, MOVES_AT_ONCE) {
-            let (group, at) = seen.group(step.shard).unzip();
+        for step in select_moves(&plan.remaining, &groups, MAX_CONCURRENT_MOVES) {
+            let (group, membership_at) = report.group(step.shard).unzip();
             let replicas = catalog.shard_map.replicas(step.shard);
-            let next = step::next(&step, replicas, group.as_ref(), seen.taker(&step, plan.since), plan.cancelled);
+            let next = step::next_step(
+                &step,
+                replicas,
+                group.as_ref(),
+                report.target_state(&step, plan.since),
+                plan.cancelled,
+            );
             match (next, group) {
-                (step::Step::Wait(why), _) => debug!(shard = step.shard.0, ?why, "move is waiting"),
-                (step::Step::Finish, _) => {
+                (step::MoveStep::Wait(reason), _) => debug!(shard = step.shard.0, why = ?reason, "move is waiting"),
+                (step::MoveStep::Finish, _) => {
                     let done = Change::FinishMove { plan: plan.id, step, now_ms: voter.now_ms() };
                     voter.propose(&done).await;
                 }
-                (step::Step::Drop, Some(group)) => {
-                    // Whoever says that it leads may be mistaken, and the new replica a voter by now. It is deleted with
-                    // the move, so a majority says first that it is none.
+                (step::MoveStep::Drop, Some(group)) => {
+                    // The reported leader may be stale, and the new replica may be a voter by now. Dropping the move
+                    // deletes that replica, so a quorum must first confirm that it is not a voter.
                     dropped.insert(step.shard, step);
-                    steps.push((step.shard, group.leader, GroupChange::RemoveLearner(step.to), at.flatten()));
+                    steps.push((
+                        step.shard,
+                        group.leader,
+                        GroupChange::RemoveLearner(step.to),
+                        membership_at.flatten(),
+                    ));
                 }
-                (next, Some(group)) => steps
-                    .extend(group_change(&step, next).map(|change| (step.shard, group.leader, change, at.flatten()))),
+                (next, Some(group)) => steps.extend(
+                    group_change(&step, next).map(|change| (step.shard, group.leader, change, membership_at.flatten())),
+                ),
                 (_, None) => {}
             }
         }
-        for shard in self.change_all(catalog, steps).await {
+        for shard in self.change_groups(catalog, steps).await {
             if let Some(step) = dropped.remove(&shard) {
                 voter.propose(&Change::DropMove { plan: plan.id, step, now_ms: voter.now_ms() }).await;
             }
         }
     }
 
-    /// Changes groups, all at once; those that were changed.
-    async fn change_all(
+    /// Applies the group changes concurrently, and returns the shards where they succeeded.
+    async fn change_groups(
         &mut self,
         catalog: &Catalog,
         steps: Vec<(ShardId, NodeId, GroupChange, Option<wire::LogPosition>)>,
@@ -215,9 +235,9 @@ impl Watch {
         let mut calls = Vec::new();
         for (shard, leader, change, membership_at) in steps {
             let Ok(mut client) = self.connections.client(catalog, leader) else { continue };
-            let limit_ms = u32::try_from(CHANGE.as_millis()).expect("seconds");
+            let limit_ms = u32::try_from(GROUP_CHANGE_TIMEOUT.as_millis()).expect("the timeout fits in u32");
             if matches!(change, GroupChange::Leader(_)) {
-                // What comes of it is told when it is seen.
+                // The new leader is logged when a later poll observes it.
                 debug!(shard = shard.0, leader, ?change, "requesting a leadership transfer");
             } else {
                 info!(shard = shard.0, leader, ?change, "running a move step");
@@ -225,14 +245,14 @@ impl Watch {
             let generation = catalog.generation(shard);
             let change = Some(change);
             let message = wire::ChangeGroupRequest { shard: shard.0, membership_at, change, limit_ms, generation };
-            let request = nodes::request(catalog, leader, message, CHANGE);
+            let request = nodes::request(catalog, leader, message, GROUP_CHANGE_TIMEOUT);
             calls.push(async move {
-                let outcome = match timeout(CHANGE, client.change_group(request)).await {
+                let outcome = match timeout(GROUP_CHANGE_TIMEOUT, client.change_group(request)).await {
                     Ok(Ok(response)) => response.into_inner().outcome,
                     Ok(Err(status)) => Some(Outcome::Unknown(status.message().to_owned())),
                     Err(_) => Some(Outcome::Unknown("request timed out".to_owned())),
                 };
-                // Whatever came of it, the next look shows it.
+                // The next poll shows the actual outcome either way.
                 let done = matches!(outcome, Some(Outcome::Done(_)));
                 if !done {
                     warn!(shard = shard.0, leader, ?outcome, "move step failed");
@@ -243,116 +263,132 @@ impl Watch {
         join_all(calls).await.into_iter().flatten().collect()
     }
 
-    /// Hands over one leadership, if one should go.
-    async fn spread_leaders(&mut self, catalog: &Catalog, seen: &Seen) {
-        // A damaged node may not be able to read its log, as a leader must.
-        let leaves = |node: &NodeId| {
-            catalog.duty(*node) != Duty::Serving
-                || seen.ailing.contains(node)
+    /// Transfers at most one shard's leadership, if needed.
+    async fn spread_leaders(&mut self, catalog: &Catalog, report: &ReplicaReport) {
+        // A corrupt node may be unable to read its log, which a leader must do.
+        let must_not_lead = |node: &NodeId| {
+            catalog.node_mode(*node) != NodeMode::Serving
+                || report.unhealthy.contains(node)
                 || catalog.moves.repairs.contains_key(node)
         };
-        let calm = self.calm_since.is_some_and(|since| since.elapsed() >= CALM);
-        if !calm && !catalog.nodes.keys().any(leaves) {
+        let is_stable = self.all_up_since.is_some_and(|since| since.elapsed() >= STABLE_PERIOD);
+        if !is_stable && !catalog.nodes.keys().any(must_not_lead) {
             return;
         }
-        let serving: BTreeSet<NodeId> = seen.replicas.keys().copied().filter(|node| !leaves(node)).collect();
-        let mut led = seen.led(catalog.shard_map.shards());
-        // A shard whose replica moves has its leader changed by that, if at all.
-        led.retain(|shard| catalog.incoming(shard.shard).is_none());
-        let handover = lead::next(&led, &serving).filter(|handover| calm || leaves(&handover.from));
-        if let Some(lead::Handover { shard, from, to }) = handover {
-            let at = seen.group(shard).and_then(|(_, at)| at);
-            self.change_all(catalog, vec![(shard, from, GroupChange::Leader(to), at)]).await;
+        let serving: BTreeSet<NodeId> = report.replicas.keys().copied().filter(|node| !must_not_lead(node)).collect();
+        let mut leaderships = report.leaderships(catalog.shard_map.shards());
+        // Skip shards with a move in progress. The move transfers leadership if it needs to.
+        leaderships.retain(|shard| catalog.incoming(shard.shard).is_none());
+        let handover =
+            lead::next_transfer(&leaderships, &serving).filter(|handover| is_stable || must_not_lead(&handover.from));
+        if let Some(lead::LeaderTransfer { shard, from, to }) = handover {
+            let membership_at = report.group(shard).and_then(|(_, membership_at)| membership_at);
+            self.change_groups(catalog, vec![(shard, from, GroupChange::Leader(to), membership_at)]).await;
         }
     }
 
-    /// The next change for the sake of a damaged node, if any.
-    fn repair<V: Voter>(&mut self, voter: &V, catalog: &Catalog, seen: &Seen, at_once: usize) -> Option<Change> {
-        self.waits.retain(|node, _| catalog.moves.repairs.contains_key(node));
+    /// The next catalog change toward repairing a corrupt node, if any.
+    fn next_repair<V: VoterContext>(
+        &mut self,
+        voter: &V,
+        catalog: &Catalog,
+        report: &ReplicaReport,
+        max_concurrent: usize,
+    ) -> Option<Change> {
+        self.repair_waits.retain(|node, _| catalog.moves.repairs.contains_key(node));
         if catalog.moves.repairs.is_empty() {
             return None;
         }
-        let led = seen.led(catalog.shard_map.shards());
+        let leaderships = report.leaderships(catalog.shard_map.shards());
         catalog.moves.repairs.keys().find_map(|node| {
             let node = *node;
-            match repair::next(catalog, node, &led, at_once)? {
-                repair::Step::Wait(why) => {
-                    if self.waits.insert(node, why) != Some(why) {
-                        info!(node, %why, "repair of a corrupt node is waiting");
+            match repair::next_step(catalog, node, &leaderships, max_concurrent)? {
+                repair::RepairStep::Wait(reason) => {
+                    if self.repair_waits.insert(node, reason) != Some(reason) {
+                        info!(node, why = %reason, "repair of a corrupt node is waiting");
                     }
                     None
                 }
-                repair::Step::Grant => Some(Change::GrantRepair { node }),
-                repair::Step::Retire => Some(Change::RetireNode { node }),
-                repair::Step::Move(moves) => {
+                repair::RepairStep::Grant => Some(Change::GrantRepair { node }),
+                repair::RepairStep::Retire => Some(Change::RetireNode { node }),
+                repair::RepairStep::Move(moves) => {
                     let purpose =
-                        Purpose { why: format!("node {node} was damaged"), throttle: 0, made_ms: voter.now_ms() };
+                        PlanInfo { reason: format!("node {node} was damaged"), throttle: 0, made_ms: voter.now_ms() };
                     Some(Change::AdoptPlan { id: voter.new_id(), purpose, moves })
                 }
             }
         })
     }
 
-    /// A plan that brings shards that were recovered back to all their replicas, and takes what else was placed on the nodes
-    /// that were given up to others; as far as there are nodes for it, and the shards are led.
-    fn refill<V: Voter>(&self, voter: &V, catalog: &Catalog, seen: &Seen) -> Option<Change> {
-        let given_up = catalog.given_up();
-        let holds = |node: &NodeId| catalog.shard_map.shards_of(*node).next().is_some();
-        if catalog.recoveries.vacant.is_empty() && !given_up.iter().any(holds) {
+    /// A plan that restores recovered shards to full replication, and moves all other replicas off the nodes that a
+    /// recovery abandoned. It covers only shards that have a leader and an available target node.
+    fn refill_plan<V: VoterContext>(&self, voter: &V, catalog: &Catalog, report: &ReplicaReport) -> Option<Change> {
+        let abandoned = catalog.nodes_declared_lost();
+        let has_replicas = |node: &NodeId| catalog.shard_map.shards_of(*node).next().is_some();
+        if catalog.recoveries.vacant.is_empty() && !abandoned.iter().any(has_replicas) {
             return None;
         }
-        let mut sites = plan::sites(catalog, &self.away());
+        let mut sites = plan::plan_nodes(catalog, &self.down_nodes());
         for site in &mut sites {
-            // What else is to leave its node waits for a plan of its own.
-            site.gives_up = given_up.contains(&site.node);
+            // Other draining nodes wait for their own plan.
+            site.must_evacuate = abandoned.contains(&site.node);
         }
-        let mut moves = plan::fill(&catalog.places(), &sites);
-        moves.retain(|step| seen.group(step.shard).is_some());
+        let mut moves = plan::fill_vacancies(&catalog.replica_slots(), &sites);
+        moves.retain(|step| report.group(step.shard).is_some());
         moves.truncate(MAX_MOVES);
-        let why = "replicas of shards that were recovered".to_owned();
-        let purpose = Purpose { why, throttle: 0, made_ms: voter.now_ms() };
+        let reason = "replicas of shards that were recovered".to_owned();
+        let purpose = PlanInfo { reason, throttle: 0, made_ms: voter.now_ms() };
         (!moves.is_empty()).then(|| Change::AdoptPlan { id: voter.new_id(), purpose, moves })
     }
 
     /// A plan that spreads replicas across zones, or that rebalances them.
-    fn improvement<V: Voter>(&self, voter: &V, catalog: &Catalog, rebalances: bool) -> Option<Change> {
-        let steady = self.up_since.iter().filter(|(_, since)| since.elapsed() >= CALM).map(|(node, _)| *node).collect();
-        let made_ms = voter.now_ms();
-        let (goal, moves) = automatic::next(catalog, &steady, rebalances, made_ms)
+    fn improvement_plan<V: VoterContext>(&self, voter: &V, catalog: &Catalog, auto_rebalance: bool) -> Option<Change> {
+        let steady =
+            self.up_since.iter().filter(|(_, since)| since.elapsed() >= STABLE_PERIOD).map(|(node, _)| *node).collect();
+        let now_ms = voter.now_ms();
+        let (goal, moves) = automatic::next_plan(catalog, &steady, auto_rebalance, now_ms)
             .filter(|_| !dnc_planted::is(dnc_planted::Bug::ZonesNotRespread))?;
         Some(Change::AdoptPlan {
             id: voter.new_id(),
-            purpose: Purpose { why: goal.stored_name().into(), throttle: 0, made_ms },
+            purpose: PlanInfo { reason: goal.stored_name().into(), throttle: 0, made_ms: now_ms },
             moves,
         })
     }
 
-    /// Nodes that have not answered for some seconds.
-    fn away(&self) -> BTreeSet<NodeId> {
-        let silent = |last: &Instant| last.elapsed() >= BUSY * 20;
-        self.answered.iter().filter(|(_, last)| silent(last)).map(|(node, _)| *node).collect()
+    /// Nodes that have not responded for 5 seconds.
+    fn down_nodes(&self) -> BTreeSet<NodeId> {
+        let is_down = |last: &Instant| last.elapsed() >= BUSY_POLL_INTERVAL * 20;
+        self.last_response.iter().filter(|(_, last)| is_down(last)).map(|(node, _)| *node).collect()
     }
 
-    /// A plan that makes the replicas anew of nodes that have been away for too long.
-    fn replacement<V: Voter>(&self, voter: &V, catalog: &Catalog, replace_after: Duration) -> Option<Change> {
+    /// A plan that rebuilds the replicas of nodes that have been down for at least `replace_after`.
+    fn replacement_plan<V: VoterContext>(
+        &self,
+        voter: &V,
+        catalog: &Catalog,
+        replace_after: Duration,
+    ) -> Option<Change> {
         if replace_after.is_zero() {
             return None;
         }
-        let holds = |node: &NodeId| catalog.shard_map.shards_of(*node).next().is_some();
-        let away = self.away();
-        let gone: BTreeSet<NodeId> =
-            away.iter().copied().filter(|node| self.answered[node].elapsed() >= replace_after && holds(node)).collect();
-        if gone.is_empty() {
+        let has_replicas = |node: &NodeId| catalog.shard_map.shards_of(*node).next().is_some();
+        let down = self.down_nodes();
+        let overdue: BTreeSet<NodeId> = down
+            .iter()
+            .copied()
+            .filter(|node| self.last_response[node].elapsed() >= replace_after && has_replicas(node))
+            .collect();
+        if overdue.is_empty() {
             return None;
         }
-        let mut sites = plan::sites(catalog, &away);
-        for site in sites.iter_mut().filter(|site| gone.contains(&site.node)) {
-            site.gives_up = true;
+        let mut sites = plan::plan_nodes(catalog, &down);
+        for site in sites.iter_mut().filter(|site| overdue.contains(&site.node)) {
+            site.must_evacuate = true;
         }
-        match plan::plan(&catalog.places(), &sites) {
+        match plan::plan(&catalog.replica_slots(), &sites) {
             Ok(moves) if !moves.is_empty() => {
-                let why = format!("away for {} s: nodes {gone:?}", replace_after.as_secs());
-                let purpose = Purpose { why, throttle: 0, made_ms: voter.now_ms() };
+                let reason = format!("away for {} s: nodes {overdue:?}", replace_after.as_secs());
+                let purpose = PlanInfo { reason, throttle: 0, made_ms: voter.now_ms() };
                 Some(Change::AdoptPlan { id: voter.new_id(), purpose, moves })
             }
             Ok(_) => None,
@@ -365,57 +401,63 @@ impl Watch {
 }
 
 /// The running plan, if it only improves placement and waits for a node that is down.
-fn stalled_optional_plan(catalog: &Catalog, away: &BTreeSet<NodeId>) -> Option<RequestId> {
+fn stalled_optional_plan(catalog: &Catalog, down: &BTreeSet<NodeId>) -> Option<RequestId> {
     let plan = catalog.moves.plan.as_ref()?;
-    let is_optional = automatic::Goal::of(&plan.purpose).is_some();
-    (is_optional && !plan.cancelled && plan.left.iter().any(|step| away.contains(&step.to))).then_some(plan.id)
+    let is_optional = automatic::Goal::from_purpose(&plan.purpose).is_some();
+    (is_optional && !plan.cancelled && plan.remaining.iter().any(|step| down.contains(&step.to))).then_some(plan.id)
 }
 
-/// The change of a group that a step asks for.
-fn group_change(step: &Move, next: step::Step) -> Option<GroupChange> {
+/// The Raft group change that a move step requires, if any.
+fn group_change(step: &Move, next: step::MoveStep) -> Option<GroupChange> {
     match next {
-        step::Step::AddLearner => Some(GroupChange::AddLearner(step.to)),
-        step::Step::RemoveLearner => Some(GroupChange::RemoveLearner(step.to)),
-        step::Step::Transfer(to) => Some(GroupChange::Leader(to)),
-        step::Step::SetVoters(voters) => {
+        step::MoveStep::AddLearner => Some(GroupChange::AddLearner(step.to)),
+        step::MoveStep::RemoveLearner => Some(GroupChange::RemoveLearner(step.to)),
+        step::MoveStep::Transfer(to) => Some(GroupChange::Leader(to)),
+        step::MoveStep::SetVoters(voters) => {
             Some(GroupChange::Voters(wire::VoterSet { nodes: voters.into_iter().collect() }))
         }
-        step::Step::FinishJoint => Some(GroupChange::FinishJoint(true)),
-        step::Step::Wait(_) | step::Step::Finish | step::Step::Drop => None,
+        step::MoveStep::FinishJoint => Some(GroupChange::FinishJoint(true)),
+        step::MoveStep::Wait(_) | step::MoveStep::Finish | step::MoveStep::Drop => None,
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use dnc_core::catalog::{Founding, NodeAddresses, ShardMap};
+    use dnc_core::catalog::{BootstrapConfig, NodeAddresses, ShardMap};
 
     use super::*;
 
-    /// The automatic plan for 4 shards on these nodes, of which 1 and 4 share a zone. `why` replaces its reason.
-    fn moving(nodes: [NodeId; 3], why: Option<&str>) -> Catalog {
+    /// A catalog that runs the automatic plan for 4 shards on `nodes`. Nodes 1 and 4 share a zone. `reason` overrides
+    /// the plan's reason.
+    fn catalog_with_plan(nodes: [NodeId; 3], reason: Option<&str>) -> Catalog {
         let mut catalog = Catalog::default();
-        let founding = Founding { cluster: 1, log_key: [0; 32], shards: 4, replication: 3, initial_nodes: 3 };
-        catalog.apply(Change::Found(founding));
+        let bootstrap = BootstrapConfig { cluster: 1, log_key: [0; 32], shards: 4, replication: 3, initial_nodes: 3 };
+        catalog.apply(Change::Bootstrap(bootstrap));
         for (incarnation, zone) in (1..).zip(["a", "b", "c", "a"]) {
             let addresses = NodeAddresses { service: format!("n{incarnation}:1"), raft: format!("n{incarnation}:2") };
-            catalog.apply(Change::RegisterNode { incarnation, addresses, zone: zone.into(), runs: Default::default() });
+            catalog.apply(Change::RegisterNode {
+                incarnation,
+                addresses,
+                zone: zone.into(),
+                release: Default::default(),
+            });
         }
         catalog.apply(Change::PlaceShards(ShardMap { replicas: vec![nodes.to_vec(); 4] }));
-        let (own, moves) = automatic::next(&catalog, &BTreeSet::from([1, 2, 3, 4]), true, 0).expect("a plan");
-        let purpose = Purpose { why: why.unwrap_or(own.stored_name()).into(), throttle: 0, made_ms: 0 };
+        let (goal, moves) = automatic::next_plan(&catalog, &BTreeSet::from([1, 2, 3, 4]), true, 0).expect("a plan");
+        let purpose = PlanInfo { reason: reason.unwrap_or(goal.stored_name()).into(), throttle: 0, made_ms: 0 };
         catalog.apply(Change::AdoptPlan { id: RequestId(7), purpose, moves });
         catalog
     }
 
     #[test]
-    fn only_an_automatic_plan_whose_target_is_down_gives_way_to_a_replacement() {
+    fn only_automatic_plan_with_down_target_is_stalled() {
         for (nodes, target) in [([1, 2, 4], 3), ([1, 2, 3], 4)] {
-            let (mut catalog, away) = (moving(nodes, None), BTreeSet::from([target]));
-            assert_eq!(stalled_optional_plan(&catalog, &away), Some(RequestId(7)));
+            let (mut catalog, down) = (catalog_with_plan(nodes, None), BTreeSet::from([target]));
+            assert_eq!(stalled_optional_plan(&catalog, &down), Some(RequestId(7)));
             assert_eq!(stalled_optional_plan(&catalog, &BTreeSet::from([2])), None);
-            assert_eq!(stalled_optional_plan(&moving(nodes, Some("rebalance")), &away), None);
+            assert_eq!(stalled_optional_plan(&catalog_with_plan(nodes, Some("rebalance")), &down), None);
             catalog.apply(Change::CancelPlan { id: RequestId(7) });
-            assert_eq!(stalled_optional_plan(&catalog, &away), None);
+            assert_eq!(stalled_optional_plan(&catalog, &down), None);
         }
     }
 }

@@ -1,61 +1,61 @@
-//! Which changes of the catalog a certificate permits.
+//! Authorizes catalog changes by the proposer's certificate.
 //!
-//! A node speaks for itself alone: for the data folder that joined from its host, and for no other. Routers decide what operators and
-//! callers ask of them. To go on with a shard that has lost its majority can lose what was acknowledged, so a router cannot decide it:
-//! a person's certificate is needed.
+//! A node may act only for a data directory that joined from its own host. Routers propose changes on behalf of
+//! operators and clients. Recovering a shard that has lost its quorum can lose acknowledged writes, so it requires an
+//! operator's certificate instead of a router's.
 
 use dnc_core::catalog::{Catalog, Change};
 use dnc_tls::{Peer, Role};
 use tonic::Status;
 
-/// Those who have the meta group decide.
-pub const DECIDE: [Role; 3] = [Role::Router, Role::Operator, Role::Meta];
-/// Those who may give up what was acknowledged.
-const RECOVER: [Role; 2] = [Role::Operator, Role::Meta];
+/// The roles that may propose ordinary changes.
+pub const PROPOSE_ROLES: [Role; 3] = [Role::Router, Role::Operator, Role::Meta];
+/// The roles that may recover shards, which can lose acknowledged writes.
+const RECOVER_ROLES: [Role; 2] = [Role::Operator, Role::Meta];
 
-/// Refuses a change that whoever proposes it may not.
+/// Rejects a change that `peer` is not permitted to propose.
 #[allow(clippy::result_large_err)] // tonic's own error type.
 pub fn check(change: &Change, catalog: &Catalog, peer: &Peer) -> Result<(), Status> {
     match change {
         Change::RegisterNode { incarnation, addresses, .. } => {
-            is_at(peer, &addresses.service)?;
-            is_at(peer, &addresses.raft)?;
-            speaks_for(peer, catalog, *incarnation)
+            require_node_at(peer, &addresses.service)?;
+            require_node_at(peer, &addresses.raft)?;
+            require_owner(peer, catalog, *incarnation)
         }
         Change::Announce { node, addresses, .. } => {
-            is_at(peer, &addresses.service)?;
-            is_at(peer, &addresses.raft)?;
-            catalog.nodes.get(node).map_or(Ok(()), |known| is_at(peer, &known.addresses.service))
+            require_node_at(peer, &addresses.service)?;
+            require_node_at(peer, &addresses.raft)?;
+            catalog.nodes.get(node).map_or(Ok(()), |registered| require_node_at(peer, &registered.addresses.service))
         }
-        Change::ReportDamage { incarnation } => speaks_for(peer, catalog, *incarnation),
-        Change::Succeed { damaged, incarnation } => {
-            speaks_for(peer, catalog, *damaged)?;
-            speaks_for(peer, catalog, *incarnation)
+        Change::ReportDamage { incarnation } => require_owner(peer, catalog, *incarnation),
+        Change::RecordSuccessor { damaged: corrupt, incarnation } => {
+            require_owner(peer, catalog, *corrupt)?;
+            require_owner(peer, catalog, *incarnation)
         }
-        Change::Recover { .. } if !RECOVER.contains(&peer.identity.role) => Err(Status::permission_denied(
+        Change::Recover { .. } if !RECOVER_ROLES.contains(&peer.identity.role) => Err(Status::permission_denied(
             "recovering shards can lose acknowledged writes, so it requires an operator certificate: see \
              docs/security/certificates.md",
         )),
-        _ => dnc_tls::only(&DECIDE, Some(peer)),
+        _ => dnc_tls::require_role(&PROPOSE_ROLES, Some(peer)),
     }
 }
 
-/// The node of this data folder, if there is one, is the caller.
+/// Requires `peer` to be the node that is registered with this incarnation (data directory ID), if there is one.
 #[allow(clippy::result_large_err)]
-fn speaks_for(peer: &Peer, catalog: &Catalog, incarnation: u128) -> Result<(), Status> {
-    let known = catalog.nodes.values().find(|node| node.incarnation == incarnation);
-    known.map_or(Ok(()), |node| is_at(peer, &node.addresses.service))
+fn require_owner(peer: &Peer, catalog: &Catalog, incarnation: u128) -> Result<(), Status> {
+    let registered = catalog.nodes.values().find(|node| node.incarnation == incarnation);
+    registered.map_or(Ok(()), |node| require_node_at(peer, &node.addresses.service))
 }
 
 #[allow(clippy::result_large_err)]
-fn is_at(peer: &Peer, address: &str) -> Result<(), Status> {
-    dnc_tls::only(&[Role::Node], Some(peer))?;
-    // A node that has left has no address any more.
-    if address.is_empty() || peer.is_at(address) {
+fn require_node_at(peer: &Peer, address: &str) -> Result<(), Status> {
+    dnc_tls::require_role(&[Role::Node], Some(peer))?;
+    // A node that has left the cluster has no address.
+    if address.is_empty() || peer.matches_host(address) {
         return Ok(());
     }
-    let who = &peer.identity;
+    let identity = &peer.identity;
     Err(Status::permission_denied(format!(
-        "{who} cannot act for the node at {address}: its certificate does not include that host"
+        "{identity} cannot act for the node at {address}: its certificate does not include that host"
     )))
 }

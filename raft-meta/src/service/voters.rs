@@ -1,4 +1,5 @@
-//! What voters say of each other: to operators, and to whoever asks whether it is one.
+//! The meta service's handlers for voter status and membership changes. Operators use them, and so do voters that check
+//! their own membership.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -7,148 +8,151 @@ use dnc_consensus::{Group, GroupError, Membership, NodeId, WriteError};
 use dnc_core::catalog::{Change, Decision};
 use dnc_core::codec;
 use dnc_core::release::Release;
-use dnc_meta_client::{VoterChange, release_message};
+use dnc_meta_client::{VoterChange, release_to_proto};
 use dnc_proto::internal::{LogPosition, ProposeResponse, VoterSeen, VoterState, VotersResponse};
 use tonic::{Response, Status};
 
-use super::{MAX_WAIT, Service};
-use crate::bootstrap::member::{places, voter_of};
-use crate::bootstrap::{Answer, Bootstrap, Told, ask};
+use super::{MAX_COMMIT_TIMEOUT, Service};
+use crate::bootstrap::member::{voter_ids, voter_of};
+use crate::bootstrap::{Bootstrap, BootstrappedPeer, PeerState, peers};
 use crate::routers;
-use crate::voters::change::{ChangeRequest, NotChanged};
-use crate::voters::standing::{Standing, standing};
+use crate::voters::change::{ChangeRequest, VoterChangeError};
+use crate::voters::status::{VoterStatus, voter_status};
 
 // === impl Service ===
 
 impl Service {
-    /// How all voters stand.
-    pub(crate) async fn seen(&self) -> Result<VotersResponse, Status> {
+    /// Polls the peers and returns the status of all voters.
+    pub(crate) async fn voter_statuses(&self) -> Result<VotersResponse, Status> {
         let (group, _) = self.group()?;
-        let heard = self.inner.others.hello().await;
-        let told = heard.iter().filter_map(|(voter, heard)| Some((*voter, heard.as_ref().ok()?)));
-        let mut facts: BTreeMap<u64, _> = told
-            .map(|(voter, told)| (voter, (told.runs.clone(), told.now_ms, told.certificate_ends_ms, told.zone.clone())))
+        let hello = self.inner.peers.hello().await;
+        let reply = hello.iter().filter_map(|(voter, hello)| Some((*voter, hello.as_ref().ok()?)));
+        let mut details: BTreeMap<u64, _> = reply
+            .map(|(voter, reply)| {
+                (voter, (reply.runs.clone(), reply.now_ms, reply.certificate_ends_ms, reply.zone.clone()))
+            })
             .collect();
         let ours = (
-            Some(release_message(&Release::ours())),
+            Some(release_to_proto(&Release::current())),
             super::now_ms(),
-            self.inner.tls.ends_ms(),
+            self.inner.tls.expires_at_ms(),
             self.inner.zone.clone(),
         );
-        facts.insert(self.inner.me.voter, ours);
-        let follow = heard.values().flatten().flat_map(|heard| heard.routers.clone()).chain(self.inner.routers.told());
-        let routers = routers::merge(follow);
-        let mut answers: BTreeMap<u64, _> =
-            heard.into_iter().map(|(voter, heard)| (voter, ask::read(voter, heard))).collect();
-        answers.insert(self.inner.me.voter, self.answer()?);
-        let members = self.voting(group)?;
-        let seen = |voter: u64| {
-            let unasked = Answer::Silent(
+        details.insert(self.inner.me.voter, ours);
+        let router_reports =
+            hello.values().flatten().flat_map(|hello| hello.routers.clone()).chain(self.inner.routers.to_proto());
+        let routers = routers::merge(router_reports);
+        let mut peers: BTreeMap<u64, _> =
+            hello.into_iter().map(|(voter, hello)| (voter, peers::peer_state(voter, hello))).collect();
+        peers.insert(self.inner.me.voter, self.own_state()?);
+        let members = self.membership(group)?;
+        let status_of = |voter: u64| {
+            let not_contacted = PeerState::Unreachable(
                 "it is missing from the voter list of the reporting voter, which therefore cannot reach it".into(),
             );
-            let answer = answers.get(&voter).unwrap_or(&unasked);
-            let (state, why) = match standing(voter, answer, self.bootstrap()?, &members) {
-                Standing::Silent(why) => (VoterState::Silent, why),
-                Standing::Votes => (VoterState::Votes, answer.ailment().to_owned()),
-                Standing::Learns => (VoterState::Learns, String::new()),
-                Standing::Lost(_) => (VoterState::Lost, String::new()),
-                Standing::New(_) => (VoterState::New, String::new()),
-                Standing::Outside(why) => (VoterState::Outside, why),
+            let peer = peers.get(&voter).unwrap_or(&not_contacted);
+            let (state, reason) = match voter_status(voter, peer, self.bootstrap()?, &members) {
+                VoterStatus::Unreachable(reason) => (VoterState::Silent, reason),
+                VoterStatus::Voting => (VoterState::Votes, peer.disk_error().to_owned()),
+                VoterStatus::Learner => (VoterState::Learns, String::new()),
+                VoterStatus::DataLost(_) => (VoterState::Lost, String::new()),
+                VoterStatus::New(_) => (VoterState::New, String::new()),
+                VoterStatus::NonMember(reason) => (VoterState::Outside, reason),
             };
-            let (runs, now_ms, certificate_ends_ms, zone) = facts.get(&voter).cloned().unwrap_or_default();
+            let (release, now_ms, certificate_expires_ms, zone) = details.get(&voter).cloned().unwrap_or_default();
             Ok(VoterSeen {
                 voter,
                 address: self.address_of(voter),
                 state: state.into(),
-                why,
-                runs,
-                configured: answer.configured().into_iter().flatten().copied().collect(),
+                why: reason,
+                runs: release,
+                configured: peer.configured().into_iter().flatten().copied().collect(),
                 now_ms,
-                certificate_ends_ms,
+                certificate_ends_ms: certificate_expires_ms,
                 round_trip_us: 0,
                 zone,
             })
         };
-        let all: BTreeSet<u64> = self.configured().chain(places(members.voters())).collect();
+        let all: BTreeSet<u64> = self.configured().chain(voter_ids(members.voters())).collect();
         Ok(VotersResponse {
             voter: self.inner.me.voter,
             leader: group.leader().map_or(0, voter_of),
-            voters: all.into_iter().map(seen).collect::<Result<_, Status>>()?,
+            voters: all.into_iter().map(status_of).collect::<Result<_, Status>>()?,
             routers,
-            votes: u32::try_from(places(members.voters()).len()).unwrap_or(u32::MAX),
+            votes: u32::try_from(voter_ids(members.voters()).len()).unwrap_or(u32::MAX),
         })
     }
 
-    /// Has a voter taken in, taken in again, or let go. Only the leader can.
+    /// Adds, replaces or removes a voter. Succeeds only on the leader.
     pub(super) async fn change_voter(
         &self,
         voter: u64,
         change: VoterChange,
         limit_ms: u32,
     ) -> Result<Response<ProposeResponse>, Status> {
-        let limit = Duration::from_millis(limit_ms.into()).min(MAX_WAIT);
-        let outcome = self.outcome(self.changed(voter, change, limit).await?)?;
+        let limit = Duration::from_millis(limit_ms.into()).min(MAX_COMMIT_TIMEOUT);
+        let outcome = self.outcome(self.apply_voter_change(voter, change, limit).await?)?;
         Ok(Response::new(ProposeResponse { outcome: Some(outcome) }))
     }
 
-    async fn changed(
+    async fn apply_voter_change(
         &self,
         voter: u64,
         change: VoterChange,
         limit: Duration,
     ) -> Result<Result<Vec<u8>, WriteError>, Status> {
         let (group, _) = self.group()?;
-        // Only who has just led a majority may say who belongs to it.
-        let led = match group.write(codec::encode(&Change::Read), limit).await {
-            Ok((_, led)) => led,
+        // Commit a no-op first, because only a confirmed leader may decide on membership.
+        let reply = match group.write(codec::encode(&Change::Read), limit).await {
+            Ok((_, reply)) => reply,
             Err(error) => return Ok(Err(error)),
         };
-        let mut answers = self.inner.others.ask().await;
-        answers.insert(self.inner.me.voter, self.answer()?);
-        let asked = ChangeRequest { voter, answers: &answers, bootstrap: self.bootstrap()?, group, limit };
-        Ok(match asked.change(change).await {
-            Ok(()) => Ok(led),
-            Err(NotChanged::Refused(why)) => Ok(codec::encode(&Decision::Refused(why))),
-            Err(NotChanged::Undecided(GroupError::NotLeader { leader })) => Err(WriteError::NotLeader { leader }),
-            Err(NotChanged::Undecided(error)) => Err(WriteError::Unknown(error.to_string())),
+        let mut peers = self.inner.peers.poll().await;
+        peers.insert(self.inner.me.voter, self.own_state()?);
+        let request = ChangeRequest { voter, peers: &peers, bootstrap: self.bootstrap()?, group, timeout: limit };
+        Ok(match request.execute(change).await {
+            Ok(()) => Ok(reply),
+            Err(VoterChangeError::Rejected(reason)) => Ok(codec::encode(&Decision::Refused(reason))),
+            Err(VoterChangeError::Raft(GroupError::NotLeader { leader })) => Err(WriteError::NotLeader { leader }),
+            Err(VoterChangeError::Raft(error)) => Err(WriteError::Unknown(error.to_string())),
         })
     }
 
-    /// The voters that this one was started with.
+    /// The IDs in this voter's configured list.
     pub(super) fn configured(&self) -> impl Iterator<Item = u64> {
         self.inner.voters.iter().map(|voter| voter.id)
     }
 
-    /// Who belongs to the group: those who founded it, as long as this voter has not heard of others.
-    fn voting(&self, group: &Group) -> Result<Membership, Status> {
-        let founders = Membership { configs: vec![self.bootstrap()?.ids()], ..Membership::default() };
-        Ok(group.tail().membership.map_or(founders, |members| members.as_ref().clone()))
+    /// The latest membership in the log, or the initial voters if there is none yet.
+    fn membership(&self, group: &Group) -> Result<Membership, Status> {
+        let initial = Membership { configs: vec![self.bootstrap()?.voter_ids()], ..Membership::default() };
+        Ok(group.tail().membership.map_or(initial, |members| members.as_ref().clone()))
     }
 
     fn bootstrap(&self) -> Result<&Bootstrap, Status> {
         self.inner.bootstrap.get().ok_or_else(|| Status::unavailable("this voter does not belong to a cluster yet"))
     }
 
-    /// Who belongs to the group, and the entry that says so, if this voter knows it to be committed.
+    /// The log position and members of the latest membership, if this voter knows that it is committed.
     pub(crate) fn members(&self) -> Option<(LogPosition, Vec<NodeId>)> {
         let (group, _) = self.inner.group.get()?;
-        // In this order: what was committed when the log was looked at is so now.
+        // Read the log first: an entry that was committed then is still committed now.
         let tail = group.tail();
         let committed = group.status().committed;
         let (members, at) = (tail.membership?, tail.membership_at?);
         let ids = &members.voters() | &members.learners;
-        let told = (LogPosition { term: at.term, index: at.index }, ids.into_iter().collect());
-        (Some(at) <= committed).then_some(told)
+        let membership = (LogPosition { term: at.term, index: at.index }, ids.into_iter().collect());
+        (Some(at) <= committed).then_some(membership)
     }
 
-    /// What this voter would answer.
-    fn answer(&self) -> Result<Answer, Status> {
-        Ok(Answer::Bootstrapped(Told {
+    /// This voter's own state, as a peer would see it.
+    fn own_state(&self) -> Result<PeerState, Status> {
+        Ok(PeerState::Bootstrapped(BootstrappedPeer {
             incarnation: self.inner.me.incarnation,
             configured: self.configured().collect(),
             bootstrap: self.bootstrap()?.clone(),
             members: None,
-            ailment: self.ailment(),
+            disk_error: self.disk_error(),
         }))
     }
 }

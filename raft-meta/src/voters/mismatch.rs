@@ -1,48 +1,49 @@
-//! Where the voters that this one was started with are not those that belong to the group: said in its log, and no reason to end.
+//! Detects differences between this voter's configured voter list and the meta group's membership. They are logged, and
+//! are not fatal.
 //!
-//! A list decides nothing but who is reached: who votes is in the group's own log. So a wrong one costs what a cut cable costs, and a
-//! voter that ended for it would cost more.
+//! The list only determines which peers are reachable, while membership is in the Raft log. A wrong list is therefore
+//! no worse than a broken network link, and exiting would do more harm.
 
 use std::collections::BTreeSet;
 
 use dnc_consensus::NodeId;
 use tracing::{info, warn};
 
-use crate::bootstrap::member::{named, places};
+use crate::bootstrap::member::{format_voters, voter_ids};
 
-/// What does not fit.
+/// The voter IDs on which the configured list and the membership disagree.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ConfigMismatch {
-    /// They belong to the group, and this one was started without them.
-    unknown: BTreeSet<u64>,
-    /// This one was started with them, and they do not belong to the group.
-    outside: BTreeSet<u64>,
+    /// Members that are missing from the configured list.
+    unlisted: BTreeSet<u64>,
+    /// Configured voters that are not members.
+    non_members: BTreeSet<u64>,
 }
 
 // === impl ConfigMismatch ===
 
 impl ConfigMismatch {
-    pub(crate) fn of(configured: &BTreeSet<u64>, members: &[NodeId]) -> Self {
-        let group = places(members.iter().copied());
-        Self { unknown: &group - configured, outside: configured - &group }
+    pub(crate) fn new(configured: &BTreeSet<u64>, members: &[NodeId]) -> Self {
+        let group = voter_ids(members.iter().copied());
+        Self { unlisted: &group - configured, non_members: configured - &group }
     }
 
-    /// To be called when it has changed.
+    /// Logs the mismatch. Call it only when the mismatch has changed.
     pub(crate) fn log(&self, voter: u64) {
-        if !self.unknown.is_empty() {
+        if !self.unlisted.is_empty() {
             warn!(
                 voter,
                 "this voter cannot reach members that are missing from its --voters list: {}; restart it with the \
                  full list, or remove them: dnc cluster remove-voter",
-                named(&self.unknown)
+                format_voters(&self.unlisted)
             );
         }
-        if !self.outside.is_empty() {
+        if !self.non_members.is_empty() {
             info!(
                 voter,
                 "this voter's --voters list includes non-members: {}; add them with dnc cluster add-voter, or \
                  remove them from the list",
-                named(&self.outside)
+                format_voters(&self.non_members)
             );
         }
     }
@@ -53,9 +54,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_list_fits_whatever_folders_the_voters_have() {
-        let misfit = |configured: &[u64]| ConfigMismatch::of(&configured.iter().copied().collect(), &[1, 2, 5_003]);
-        assert_eq!(misfit(&[1, 2, 3]), ConfigMismatch::default());
-        assert_eq!(misfit(&[1, 3, 4]), ConfigMismatch { unknown: [2].into(), outside: [4].into() });
+    fn compares_voter_ids_not_member_ids() {
+        let mismatch = |configured: &[u64]| ConfigMismatch::new(&configured.iter().copied().collect(), &[1, 2, 5_003]);
+        assert_eq!(mismatch(&[1, 2, 3]), ConfigMismatch::default());
+        assert_eq!(mismatch(&[1, 3, 4]), ConfigMismatch { unlisted: [2].into(), non_members: [4].into() });
     }
 }

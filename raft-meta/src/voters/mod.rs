@@ -1,17 +1,18 @@
-//! Who belongs to the meta group: voters that come, go, or begin anew because their data folder was lost.
+//! Membership of the meta group: adding voters, removing them, and replacing those that lost their data directory.
 //!
-//! A voter with another data folder than before may not take part as the member of the group that it was: that one gave votes and
-//! acknowledged entries, and this one has forgotten them. So each folder is a member of its own (see `docs/adr/0019`), and comes in three
-//! steps. An operator's word has the leader take it in without a vote ([`change`]). Once it has the log, a joint change gives it a vote
-//! and takes it from the member that it was, if it was one ([`next`]). Nothing is remembered between the steps but who belongs to the
-//! group, so whoever leads goes on.
+//! A voter with a new data directory must not act as its former Raft member, because it has forgotten that member's
+//! votes and acknowledged entries. So each directory is a separate member (see `docs/adr/0019`), which joins in 3
+//! steps. At an operator's request, the leader adds it as a learner ([`change`]). It catches up on the log. A joint
+//! consensus change then promotes it and removes its predecessor, if any ([`next`]). The only state between steps is
+//! the membership itself, so any leader can continue.
 //!
-//! A member that answers is never displaced, whatever anybody says: then who was to take its place is let go again.
+//! A member that responds is never displaced, even at an operator's request. Its intended replacement is removed
+//! instead.
 
 pub(crate) mod change;
 pub(crate) mod mismatch;
 mod next;
-pub(crate) mod standing;
+pub(crate) mod status;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -21,118 +22,117 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use crate::bootstrap::member::voter_of;
-use crate::liveness::{LivenessChanges, SilenceLog};
+use crate::liveness::{LivenessChanges, LivenessTracker};
 
-/// A member that has not answered its leader for so long is silent; a living one answers ten times a second.
-const SILENCE: Duration = Duration::from_secs(2);
-/// Whether there is something to do is looked at this often.
-const TICK: Duration = Duration::from_millis(500);
-/// Time for one change of the members.
-const CHANGE: Duration = Duration::from_secs(5);
+/// A member is unreachable if it has not responded to the leader for this long. A healthy one responds 10 times per
+/// second.
+const UNREACHABLE_AFTER: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const MEMBERSHIP_CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The group, as its leader sees it.
 #[derive(Clone, Debug, Default)]
 struct GroupView {
     members: Membership,
-    /// The entry that says so, and whether it is committed.
-    at: Option<LogPosition>,
+    /// The log position of `members`, and whether that entry is committed.
+    membership_at: Option<LogPosition>,
     committed: bool,
-    /// Last entry of the leader's log.
-    last: u64,
-    /// How far the logs of the others agree with it.
+    /// The last index in the leader's log.
+    last_index: u64,
+    /// The highest index replicated to each other member.
     matched: BTreeMap<NodeId, u64>,
-    /// Members that answer, with or without a vote.
-    answering: BTreeSet<NodeId>,
+    /// The voters and learners that respond.
+    reachable: BTreeSet<NodeId>,
 }
 
-/// Takes whoever was taken in to its vote, whenever this voter leads; for ever.
+/// Promotes learners to voters whenever this voter is the leader. Never returns.
 pub(crate) async fn run(group: &Group) {
-    let mut leads = (None, Instant::now());
-    let mut attendance = SilenceLog::default();
+    let mut leadership = (None, Instant::now());
+    let mut liveness = LivenessTracker::default();
     loop {
-        sleep(TICK).await;
+        sleep(POLL_INTERVAL).await;
         let status = group.status();
         let term = (status.role == Role::Leader).then_some(status.term);
-        if leads.0 != term {
-            leads = (term, Instant::now());
-            attendance = SilenceLog::default();
+        if leadership.0 != term {
+            leadership = (term, Instant::now());
+            liveness = LivenessTracker::default();
             if let Some(term) = term {
                 info!(voter = status.leader.map(voter_of), term, "elected leader of the meta group");
             }
         }
-        // A new leader has not heard yet from everybody who lives.
-        if term.is_none() || leads.1.elapsed() < SILENCE {
+        // A new leader has not heard from all live members yet.
+        if term.is_none() || leadership.1.elapsed() < UNREACHABLE_AFTER {
             continue;
         }
-        let look = GroupView::at(group);
-        let LivenessChanges { gone, back } =
-            attendance.see(look.silent(), |member| look.members.voters().contains(&member));
-        for member in gone {
+        let view = GroupView::capture(group);
+        let LivenessChanges { down, recovered } =
+            liveness.update(view.unreachable_voters(), |member| view.members.voters().contains(&member));
+        for member in down {
             warn!(voter = voter_of(member), "meta voter is unreachable");
         }
-        for member in back {
+        for member in recovered {
             info!(voter = voter_of(member), "meta voter is reachable again");
         }
-        let Some(change) = next::next(&look) else { continue };
-        match group.change_membership(change.clone(), look.at, CHANGE).await {
+        let Some(change) = next::next_change(&view) else { continue };
+        match group.change_membership(change.clone(), view.membership_at, MEMBERSHIP_CHANGE_TIMEOUT).await {
             Ok(_) => info!(?change, "meta group membership changed"),
             Err(error) => warn!(?change, %error, "failed to change the meta group membership"),
         }
     }
 }
 
-fn answers(group: &Group, member: NodeId) -> bool {
-    group.heard(member).is_some_and(|ago| ago < SILENCE)
+fn is_reachable(group: &Group, member: NodeId) -> bool {
+    group.since_last_response(member).is_some_and(|ago| ago < UNREACHABLE_AFTER)
 }
 
 // === impl GroupView ===
 
 impl GroupView {
-    fn at(group: &Group) -> Self {
-        // In this order: what was committed when the log was looked at is so now.
+    fn capture(group: &Group) -> Self {
+        // Read the log first: an entry that was committed then is still committed now.
         let tail = group.tail();
         let status = group.status();
         let members = tail.membership.map_or_else(Membership::default, |members| members.as_ref().clone());
-        let living = |member: &NodeId| status.leader == Some(*member) || answers(group, *member);
+        let is_alive = |member: &NodeId| status.leader == Some(*member) || is_reachable(group, *member);
         let matched = status.matched.into_iter().filter_map(|(member, at)| Some((member, at?.index)));
         Self {
-            answering: members.voters().union(&members.learners).copied().filter(living).collect(),
+            reachable: members.voters().union(&members.learners).copied().filter(is_alive).collect(),
             members,
-            at: tail.membership_at,
+            membership_at: tail.membership_at,
             committed: tail.membership_at.is_some() && tail.membership_at <= status.committed,
-            last: tail.last.map_or(0, |last| last.index),
+            last_index: tail.last.map_or(0, |last| last.index),
             matched: matched.collect(),
         }
     }
 
-    /// The voters, while no change of the members is under way.
-    fn uniform(&self) -> Option<&BTreeSet<NodeId>> {
+    /// The voters, or `None` while a membership change is in progress.
+    fn stable_voters(&self) -> Option<&BTreeSet<NodeId>> {
         match self.members.configs.as_slice() {
             [voters] if self.committed => Some(voters),
             _ => None,
         }
     }
 
-    fn silent(&self) -> BTreeSet<NodeId> {
-        self.members.voters().difference(&self.answering).copied().collect()
+    fn unreachable_voters(&self) -> BTreeSet<NodeId> {
+        self.members.voters().difference(&self.reachable).copied().collect()
     }
 }
 
-/// What the tests of this room share.
+/// Fixtures for the tests of this module and its submodules.
 #[cfg(test)]
 pub(crate) mod testing {
     use super::*;
-    use crate::bootstrap::{Answer, Bootstrap};
+    use crate::bootstrap::{Bootstrap, PeerState};
 
-    /// Voter 3 with its second data folder.
+    /// The member ID of voter 3 with its second data directory.
     pub(crate) const NEW_3: NodeId = 5_003;
 
-    pub(crate) fn agreed() -> Bootstrap {
-        Bootstrap::of(BTreeMap::from([(1, 11), (2, 22), (3, 33)]))
+    pub(crate) fn test_bootstrap() -> Bootstrap {
+        Bootstrap::new(BTreeMap::from([(1, 11), (2, 22), (3, 33)]))
     }
 
-    pub(crate) fn fresh(incarnation: u128) -> Answer {
-        Answer::Fresh { incarnation, configured: [1, 2, 3].into() }
+    pub(crate) fn fresh(incarnation: u128) -> PeerState {
+        PeerState::Fresh { incarnation, configured: [1, 2, 3].into() }
     }
 
     pub(crate) fn members(configs: &[&[NodeId]], learners: &[NodeId]) -> Membership {
@@ -142,14 +142,14 @@ pub(crate) mod testing {
         }
     }
 
-    /// A group whose log has 1,000 entries, which all members have; these answer.
-    pub(super) fn look(configs: &[&[NodeId]], learners: &[NodeId], answering: &[NodeId]) -> GroupView {
+    /// A group in which every member has all 1,000 log entries.
+    pub(super) fn group_view(configs: &[&[NodeId]], learners: &[NodeId], reachable: &[NodeId]) -> GroupView {
         let members = members(configs, learners);
         GroupView {
             committed: true,
-            last: 1_000,
+            last_index: 1_000,
             matched: members.voters().union(&members.learners).map(|member| (*member, 1_000)).collect(),
-            answering: answering.iter().copied().collect(),
+            reachable: reachable.iter().copied().collect(),
             members,
             ..GroupView::default()
         }

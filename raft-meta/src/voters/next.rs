@@ -1,32 +1,33 @@
-//! The next change of the members, as whoever leads finds them. Pure.
+//! Computes the meta group's next membership change from the leader's view. No I/O.
 
 use dnc_consensus::MembershipChange;
 
 use super::GroupView;
 use crate::bootstrap::member::voter_of;
 
-/// How far the log of a member may be behind its leader's when it is given a vote, in entries.
-const NEAR: u64 = 64;
+/// A learner is promoted only if its log lags the leader's by at most this many entries.
+const MAX_LAG_ENTRIES: u64 = 64;
 
-/// The next change of the members that is safe, if one is needed.
-pub(super) fn next(look: &GroupView) -> Option<MembershipChange> {
-    if !look.committed {
+/// The next safe membership change, if one is needed.
+pub(super) fn next_change(view: &GroupView) -> Option<MembershipChange> {
+    if !view.committed {
         return None;
     }
-    let Some(voters) = look.uniform() else {
-        // Whoever began it has died.
+    let Some(voters) = view.stable_voters() else {
+        // The leader that started this joint consensus change has died.
         return Some(MembershipChange::FinishJoint);
     };
-    look.members.learners.iter().find_map(|learner| {
-        // Who has no place in the group yet is added to it; for others the member before them must be gone.
-        let before = voters.iter().find(|member| voter_of(**member) == voter_of(*learner));
-        if before.is_some_and(|member| look.answering.contains(member)) {
+    view.members.learners.iter().find_map(|learner| {
+        // A learner with a new voter ID is simply promoted. One that replaces a member requires that member to be
+        // unreachable.
+        let predecessor = voters.iter().find(|member| voter_of(**member) == voter_of(*learner));
+        if predecessor.is_some_and(|member| view.reachable.contains(member)) {
             return Some(MembershipChange::RemoveLearner(*learner));
         }
-        let matched = look.matched.get(learner).copied().unwrap_or(0);
-        let is_near = matched > 0 && look.last.saturating_sub(matched) <= NEAR;
-        let after = voters.iter().copied().filter(|member| Some(member) != before).chain([*learner]);
-        (is_near && look.answering.contains(learner)).then(|| MembershipChange::SetVoters(after.collect()))
+        let matched = view.matched.get(learner).copied().unwrap_or(0);
+        let is_caught_up = matched > 0 && view.last_index.saturating_sub(matched) <= MAX_LAG_ENTRIES;
+        let after = voters.iter().copied().filter(|member| Some(member) != predecessor).chain([*learner]);
+        (is_caught_up && view.reachable.contains(learner)).then(|| MembershipChange::SetVoters(after.collect()))
     })
 }
 
@@ -38,55 +39,63 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::bootstrap::member::places;
-    use crate::voters::change::leaving;
-    use crate::voters::testing::{NEW_3, look};
+    use crate::bootstrap::member::voter_ids;
+    use crate::voters::change::plan_removal;
+    use crate::voters::testing::{NEW_3, group_view};
 
     #[test]
-    fn who_was_taken_in_votes_once_it_has_the_log_and_the_member_before_it_goes() {
-        assert_eq!(next(&look(&[&[1, 2, 3]], &[], &[1, 2])), None);
-        let near = look(&[&[1, 2, 3]], &[NEW_3], &[1, 2, NEW_3]);
-        let behind = GroupView { matched: [(NEW_3, 10)].into(), ..near.clone() };
-        assert_eq!(next(&behind), None);
-        let unheard = GroupView { last: 3, matched: BTreeMap::new(), ..near.clone() };
-        assert_eq!(next(&unheard), None);
-        assert_eq!(next(&near), Some(MembershipChange::SetVoters([1, 2, NEW_3].into())));
-        assert_eq!(next(&GroupView { committed: false, ..near }), None, "one change at a time");
-        let half_done = look(&[&[1, 2, 3], &[1, 2, NEW_3]], &[], &[1, 2, NEW_3]);
-        assert_eq!(next(&half_done), Some(MembershipChange::FinishJoint));
-        assert_eq!(next(&look(&[&[1, 2, NEW_3]], &[], &[1, 2, NEW_3])), None);
+    fn caught_up_learner_replaces_predecessor() {
+        assert_eq!(next_change(&group_view(&[&[1, 2, 3]], &[], &[1, 2])), None);
+        let caught_up = group_view(&[&[1, 2, 3]], &[NEW_3], &[1, 2, NEW_3]);
+        let behind = GroupView { matched: [(NEW_3, 10)].into(), ..caught_up.clone() };
+        assert_eq!(next_change(&behind), None);
+        let unreplicated = GroupView { last_index: 3, matched: BTreeMap::new(), ..caught_up.clone() };
+        assert_eq!(next_change(&unreplicated), None);
+        assert_eq!(next_change(&caught_up), Some(MembershipChange::SetVoters([1, 2, NEW_3].into())));
+        assert_eq!(next_change(&GroupView { committed: false, ..caught_up }), None, "one change at a time");
+        let joint = group_view(&[&[1, 2, 3], &[1, 2, NEW_3]], &[], &[1, 2, NEW_3]);
+        assert_eq!(next_change(&joint), Some(MembershipChange::FinishJoint));
+        assert_eq!(next_change(&group_view(&[&[1, 2, NEW_3]], &[], &[1, 2, NEW_3])), None);
     }
 
     #[test]
-    fn who_has_no_place_yet_is_added_and_displaces_nobody() {
-        let added = look(&[&[1, 2, 3]], &[8_004], &[1, 2, 3, 8_004]);
-        assert_eq!(next(&added), Some(MembershipChange::SetVoters([1, 2, 3, 8_004].into())));
-        assert_eq!(next(&GroupView { answering: [1, 2, 3].into(), ..added }), None, "it has gone again");
+    fn new_voter_is_promoted_without_displacing_members() {
+        let added = group_view(&[&[1, 2, 3]], &[8_004], &[1, 2, 3, 8_004]);
+        assert_eq!(next_change(&added), Some(MembershipChange::SetVoters([1, 2, 3, 8_004].into())));
+        assert_eq!(
+            next_change(&GroupView { reachable: [1, 2, 3].into(), ..added }),
+            None,
+            "the learner is unreachable"
+        );
     }
 
     #[test]
-    fn a_folder_that_was_lost_again_leaves_nothing_behind() {
-        let again = 7_003;
-        let both = look(&[&[1, 2, 3]], &[NEW_3, again], &[1, 2, again]);
-        assert_eq!(next(&both), Some(MembershipChange::SetVoters([1, 2, again].into())));
-        let after = look(&[&[1, 2, again]], &[NEW_3], &[1, 2, again]);
-        assert_eq!(next(&after), Some(MembershipChange::RemoveLearner(NEW_3)));
+    fn stale_learner_is_removed_after_second_replacement() {
+        let second_replacement = 7_003;
+        let both = group_view(&[&[1, 2, 3]], &[NEW_3, second_replacement], &[1, 2, second_replacement]);
+        assert_eq!(next_change(&both), Some(MembershipChange::SetVoters([1, 2, second_replacement].into())));
+        let after = group_view(&[&[1, 2, second_replacement]], &[NEW_3], &[1, 2, second_replacement]);
+        assert_eq!(next_change(&after), Some(MembershipChange::RemoveLearner(NEW_3)));
     }
 
-    /// What may happen to a group, in any order.
+    /// A random event in the property test.
     #[derive(Clone, Copy, Debug)]
     enum Event {
-        /// A voter is started with an empty folder, and an operator has it taken in.
-        Come(u64),
-        /// An operator has a voter removed.
-        Go(u64),
-        /// A voter's process ends.
-        Die(u64),
+        /// A voter starts with an empty data directory, and an operator admits it.
+        Admit(u64),
+        /// An operator removes a voter.
+        Remove(u64),
+        /// A voter's process exits.
+        Crash(u64),
     }
 
     fn event() -> impl Strategy<Value = Event> {
         let voter = 1..=7_u64;
-        prop_oneof![voter.clone().prop_map(Event::Come), voter.clone().prop_map(Event::Go), voter.prop_map(Event::Die)]
+        prop_oneof![
+            voter.clone().prop_map(Event::Admit),
+            voter.clone().prop_map(Event::Remove),
+            voter.prop_map(Event::Crash)
+        ]
     }
 
     fn apply(members: &mut Membership, change: MembershipChange) {
@@ -103,50 +112,51 @@ mod tests {
 
     proptest! {
         #[test]
-        fn however_voters_come_and_go_a_majority_lives_and_nobody_has_two_votes(
-            founders in 1..=7_u64,
+        fn random_changes_keep_quorum_and_one_vote_per_voter(
+            initial in 1..=7_u64,
             events in proptest::collection::vec(event(), 1..30),
         ) {
-            let founders: Vec<NodeId> = (1..=founders).collect();
-            let mut now = look(&[&founders], &[], &founders);
-            for (folder, event) in (1..).zip(events) {
-                let living = |voter: u64, now: &GroupView| now.answering.iter().copied().find(|member| voter_of(*member) == voter);
+            let initial: Vec<NodeId> = (1..=initial).collect();
+            let mut group = group_view(&[&initial], &[], &initial);
+            for (dir_id, event) in (1..).zip(events) {
+                let live_member = |voter: u64, group: &GroupView| group.reachable.iter().copied().find(|member| voter_of(*member) == voter);
                 match event {
-                    Event::Come(voter) if living(voter, &now).is_none() => {
-                        let member = folder * 1_000 + voter;
-                        apply(&mut now.members, MembershipChange::AddLearner(member));
-                        now.answering.insert(member);
-                        now.matched.insert(member, 1_000);
+                    Event::Admit(voter) if live_member(voter, &group).is_none() => {
+                        let member = dir_id * 1_000 + voter;
+                        apply(&mut group.members, MembershipChange::AddLearner(member));
+                        group.reachable.insert(member);
+                        group.matched.insert(member, 1_000);
                     }
-                    Event::Go(voter) => loop {
-                        match leaving(voter, &now, &BTreeSet::new()) {
-                            Ok(Some(change)) => apply(&mut now.members, change),
-                            // Its process ends.
-                            Ok(None) => break now.answering.retain(|member| voter_of(*member) != voter),
+                    Event::Remove(voter) => loop {
+                        match plan_removal(voter, &group, &BTreeSet::new()) {
+                            Ok(Some(change)) => apply(&mut group.members, change),
+                            // The removed voter's process exits.
+                            Ok(None) => break group.reachable.retain(|member| voter_of(*member) != voter),
                             Err(_) => break,
                         }
                     },
-                    // One more than a group bears is what operators wait for before they go on.
-                    Event::Die(voter) => {
-                        let mut left = now.answering.clone();
-                        left.retain(|member| voter_of(*member) != voter);
-                        if now.members.is_majority(&left) {
-                            now.answering = left;
+                    // Skip a failure that would cost the quorum, since operators would wait for recovery before
+                    // continuing.
+                    Event::Crash(voter) => {
+                        let mut remaining = group.reachable.clone();
+                        remaining.retain(|member| voter_of(*member) != voter);
+                        if group.members.is_majority(&remaining) {
+                            group.reachable = remaining;
                         }
                     }
-                    Event::Come(_) => {}
+                    Event::Admit(_) => {}
                 }
-                while let Some(change) = next(&now) {
+                while let Some(change) = next_change(&group) {
                     if let MembershipChange::SetVoters(after) = &change {
-                        let before = now.uniform().expect("no change is under way");
-                        prop_assert!(after.is_superset(&(before & &now.answering)), "who answers keeps its vote");
+                        let before = group.stable_voters().expect("no change is in progress");
+                        prop_assert!(after.is_superset(&(before & &group.reachable)), "a reachable voter keeps its vote");
                         prop_assert_eq!(after.difference(before).count(), 1, "one at a time");
                     }
-                    apply(&mut now.members, change);
+                    apply(&mut group.members, change);
                 }
-                let voters = now.uniform().expect("no change is under way").clone();
-                prop_assert_eq!(places(voters.iter().copied()).len(), voters.len(), "{:?}: two votes", voters);
-                prop_assert!(now.members.is_majority(&now.answering), "{:?} after {:?}", now, event);
+                let voters = group.stable_voters().expect("no change is in progress").clone();
+                prop_assert_eq!(voter_ids(voters.iter().copied()).len(), voters.len(), "{:?}: two votes", voters);
+                prop_assert!(group.members.is_majority(&group.reachable), "{:?} after {:?}", group, event);
             }
         }
     }

@@ -1,13 +1,13 @@
-use dnc_core::catalog::{Catalog, Change, Decision, Founding, NewRegistry, NodeAddresses};
+use dnc_core::catalog::{BootstrapConfig, Catalog, Change, Decision, NewRegistry, NodeAddresses};
 use dnc_core::registry::RegistryKind;
 use dnc_meta_client::CatalogCache;
-use dnc_meta_client::take;
+use dnc_meta_client::apply_event;
 use futures::FutureExt;
 use proptest::prelude::*;
 
 use super::*;
 
-/// Changes what the machine would change, and publishes it as the machine would.
+/// Applies and publishes a change as the state machine does.
 fn propose(published: &PublishedCatalog, change: &Change) -> Decision {
     let before = published.catalog();
     let mut catalog = before.as_ref().clone();
@@ -18,8 +18,8 @@ fn propose(published: &PublishedCatalog, change: &Change) -> Decision {
     decision
 }
 
-fn found(cluster: u128) -> Change {
-    Change::Found(Founding { cluster, log_key: [0; 32], shards: 16, replication: 3, initial_nodes: 3 })
+fn bootstrap(cluster: u128) -> Change {
+    Change::Bootstrap(BootstrapConfig { cluster, log_key: [0; 32], shards: 16, replication: 3, initial_nodes: 3 })
 }
 
 fn register(incarnation: u128) -> Change {
@@ -27,7 +27,7 @@ fn register(incarnation: u128) -> Change {
         incarnation,
         addresses: NodeAddresses { service: format!("n{incarnation}:1"), raft: format!("n{incarnation}:2") },
         zone: incarnation.to_string(),
-        runs: Default::default(),
+        release: Default::default(),
     }
 }
 
@@ -40,19 +40,19 @@ fn kind(event: &WatchEvent) -> &'static str {
     }
 }
 
-/// What the stream has to say at once, if anything.
-async fn at_once(updates: &mut CatalogWatch) -> Option<WatchEvent> {
-    // The runtime lets a task poll so often in one go; a poll that it cut short would look like silence.
+/// Returns the next event if one is ready immediately.
+async fn try_next(updates: &mut CatalogWatch) -> Option<WatchEvent> {
+    // Reset tokio's cooperative budget, or a poll that exceeds it would look like an empty stream.
     tokio::task::yield_now().await;
     updates.next().now_or_never()
 }
 
-/// Reads the stream until it has nothing more to say.
+/// Applies all ready events to `cache`, and returns their kinds.
 async fn drain(updates: &mut CatalogWatch, cache: &CatalogCache) -> Vec<&'static str> {
     let mut kinds = Vec::new();
-    while let Some(event) = at_once(updates).await {
+    while let Some(event) = try_next(updates).await {
         kinds.push(kind(&event));
-        take(cache, event).expect("fits");
+        apply_event(cache, event).expect("the event should apply");
     }
     kinds
 }
@@ -60,10 +60,10 @@ async fn drain(updates: &mut CatalogWatch, cache: &CatalogCache) -> Vec<&'static
 #[tokio::test]
 async fn a_watcher_gets_a_snapshot_and_then_every_change() {
     let published = Arc::new(PublishedCatalog::new(1));
-    propose(&published, &found(7));
+    propose(&published, &bootstrap(7));
     let (mut updates, cache) = (published.updates(0), CatalogCache::new());
     propose(&published, &register(1));
-    // What came between the subscription and the first read is in the snapshot, and is not told twice.
+    // A change between subscribing and the first read is in the snapshot, and is not sent again.
     assert_eq!(drain(&mut updates, &cache).await, ["snapshot"]);
     propose(&published, &register(2));
     propose(&published, &register(2));
@@ -73,11 +73,11 @@ async fn a_watcher_gets_a_snapshot_and_then_every_change() {
 }
 
 #[tokio::test]
-async fn a_watcher_that_is_up_to_date_gets_changes_alone() {
+async fn up_to_date_watcher_gets_no_snapshot() {
     let published = Arc::new(PublishedCatalog::new(1));
-    propose(&published, &found(7));
+    propose(&published, &bootstrap(7));
     let cache = CatalogCache::new();
-    cache.offer(published.catalog().as_ref().clone()).expect("ours");
+    cache.offer(published.catalog().as_ref().clone()).expect("the catalog should be accepted");
     let mut updates = published.updates(1);
     assert_eq!(drain(&mut updates, &cache).await, [""; 0]);
     propose(&published, &register(1));
@@ -85,10 +85,10 @@ async fn a_watcher_that_is_up_to_date_gets_changes_alone() {
 }
 
 #[tokio::test]
-async fn a_watcher_ahead_of_a_lagging_voter_is_told_only_what_is_new_to_it() {
+async fn watcher_ahead_of_voter_gets_only_new_changes() {
     let ahead = Arc::new(PublishedCatalog::new(1));
     let behind = Arc::new(PublishedCatalog::new(2));
-    let changes = [found(7), register(1), register(2), register(3)];
+    let changes = [bootstrap(7), register(1), register(2), register(3)];
     for change in &changes {
         propose(&ahead, change);
     }
@@ -106,15 +106,15 @@ async fn a_watcher_ahead_of_a_lagging_voter_is_told_only_what_is_new_to_it() {
 }
 
 #[tokio::test]
-async fn a_slow_watcher_gets_a_snapshot_and_nothing_is_kept_for_it() {
+async fn slow_watcher_gets_snapshot_instead_of_backlog() {
     let published = Arc::new(PublishedCatalog::with_capacity(1, 4));
-    propose(&published, &found(7));
+    propose(&published, &bootstrap(7));
     let (mut updates, cache) = (published.updates(0), CatalogCache::new());
     assert_eq!(drain(&mut updates, &cache).await, ["snapshot"]);
     for incarnation in 0..500 {
         propose(&published, &register(incarnation));
     }
-    // Of 500 changes at most the last four are still there, and the snapshot holds them all.
+    // At most the last 4 of the 500 changes are still buffered, and the snapshot contains them all.
     assert_eq!(drain(&mut updates, &cache).await, ["snapshot"]);
     assert_eq!(cache.get().catalog, *published.catalog());
     propose(&published, &register(1_000));
@@ -122,9 +122,9 @@ async fn a_slow_watcher_gets_a_snapshot_and_nothing_is_kept_for_it() {
 }
 
 #[tokio::test]
-async fn a_catalog_loaded_as_a_whole_is_told_as_a_snapshot() {
+async fn reloaded_catalog_is_sent_as_snapshot() {
     let published = Arc::new(PublishedCatalog::new(1));
-    propose(&published, &found(7));
+    propose(&published, &bootstrap(7));
     let (mut updates, cache) = (published.updates(0), CatalogCache::new());
     drain(&mut updates, &cache).await;
     let mut catalog = published.catalog().as_ref().clone();
@@ -132,42 +132,42 @@ async fn a_catalog_loaded_as_a_whole_is_told_as_a_snapshot() {
     catalog.apply(register(2));
     published.replace(catalog.clone());
     assert_eq!(drain(&mut updates, &cache).await, ["snapshot"]);
-    // The same again, as a restarted replica loads it: nothing new.
+    // Reloading the same catalog, as a restarted replica does, produces no event.
     published.replace(catalog);
     assert_eq!(drain(&mut updates, &cache).await, [""; 0]);
     assert_eq!(cache.get().catalog, *published.catalog());
 }
 
 #[test]
-fn a_change_that_leaves_a_gap_is_not_taken() {
+fn change_after_gap_is_rejected() {
     let cache = CatalogCache::new();
     let event = |from_revision| WatchEvent {
         event: Some(Event::Change(dnc_proto::internal::CatalogChange {
             from_revision,
-            change: codec::encode(&found(7)),
+            change: codec::encode(&bootstrap(7)),
         })),
     };
-    assert!(take(&cache, event(1)).is_err());
-    take(&cache, event(0)).expect("fits");
-    take(&cache, event(0)).expect("known already");
+    assert!(apply_event(&cache, event(1)).is_err());
+    apply_event(&cache, event(0)).expect("the event should apply");
+    apply_event(&cache, event(0)).expect("a duplicate should be ignored");
     assert_eq!(cache.get().catalog.revision, 1);
 }
 
-/// What the watchers of a history do at each point of it.
+/// One step of a randomized history.
 #[derive(Clone, Debug)]
-enum Act {
+enum Action {
     Propose(Box<Change>),
-    /// The replica loads its catalog as a whole.
+    /// The replica reloads its whole catalog.
     Reload,
     /// The watcher reads this many events.
     Read(usize),
-    /// The watcher comes back with what it has.
+    /// The watcher reconnects at its current revision.
     Reconnect,
 }
 
-fn act() -> impl Strategy<Value = Act> {
+fn step() -> impl Strategy<Value = Action> {
     let change = prop_oneof![
-        Just(found(7)),
+        Just(bootstrap(7)),
         (0u128..20).prop_map(register),
         (0u8..6)
             .prop_map(|name| { Change::CreateRegistry(NewRegistry::named(&format!("r{name}"), RegistryKind::State)) }),
@@ -182,53 +182,53 @@ fn act() -> impl Strategy<Value = Act> {
         }),
     ];
     prop_oneof![
-        8 => change.prop_map(|change| Act::Propose(Box::new(change))),
-        1 => Just(Act::Reload),
-        4 => (1usize..4).prop_map(Act::Read),
-        1 => Just(Act::Reconnect),
+        8 => change.prop_map(|change| Action::Propose(Box::new(change))),
+        1 => Just(Action::Reload),
+        4 => (1usize..4).prop_map(Action::Read),
+        1 => Just(Action::Reconnect),
     ]
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
     #[test]
-    fn what_a_watcher_replays_is_the_catalog_that_was_decided(
-        acts in proptest::collection::vec(act(), 1..120),
-        kept in 1usize..6,
+    fn replayed_catalog_matches_committed_catalog(
+        steps in proptest::collection::vec(step(), 1..120),
+        capacity in 1usize..6,
     ) {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_time()
             .build()
             .expect("a runtime");
         runtime.block_on(async {
-            let published = Arc::new(PublishedCatalog::with_capacity(1, kept));
+            let published = Arc::new(PublishedCatalog::with_capacity(1, capacity));
             let mut history = vec![Catalog::default()];
             let cache = CatalogCache::new();
             let mut updates = published.updates(0);
-            for act in acts {
-                match act {
-                    Act::Propose(change) => {
+            for step in steps {
+                match step {
+                    Action::Propose(change) => {
                         propose(&published, &change);
                     }
-                    Act::Reload => published.replace(published.catalog().as_ref().clone()),
-                    Act::Reconnect => updates = published.updates(cache.get().catalog.revision),
-                    Act::Read(events) => {
+                    Action::Reload => published.replace(published.catalog().as_ref().clone()),
+                    Action::Reconnect => updates = published.updates(cache.get().catalog.revision),
+                    Action::Read(events) => {
                         for _ in 0..events {
                             let before = cache.get().catalog.revision;
-                            if let Some(event) = at_once(&mut updates).await {
-                                take(&cache, event).expect("no gap");
+                            if let Some(event) = try_next(&mut updates).await {
+                                apply_event(&cache, event).expect("no gap");
                             }
                             assert!(cache.get().catalog.revision >= before);
                         }
                     }
                 }
-                let now = published.catalog();
-                if now.revision as usize == history.len() {
-                    history.push(now.as_ref().clone());
+                let current = published.catalog();
+                if current.revision as usize == history.len() {
+                    history.push(current.as_ref().clone());
                 }
-                // Whatever the watcher has is what was once decided.
-                let known = cache.get();
-                assert_eq!(known.catalog, history[known.catalog.revision as usize]);
+                // The watcher's catalog always equals the committed catalog of that revision.
+                let snapshot = cache.get();
+                assert_eq!(snapshot.catalog, history[snapshot.catalog.revision as usize]);
             }
             drain(&mut updates, &cache).await;
             assert_eq!(cache.get().catalog, *published.catalog());

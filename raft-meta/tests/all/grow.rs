@@ -1,53 +1,55 @@
-//! Voters are added to a group and removed from it while it decides, until nobody is left of those who founded it.
+//! Adds and removes voters in a running meta group, until none of the initial members remains.
 
 use anyhow::{Result, bail, ensure};
-use dnc_core::catalog::{Decision, Refusal};
-use dnc_meta::bootstrap::{BootstrapError, Refused};
+use dnc_core::catalog::{CatalogRejection, Decision};
+use dnc_meta::bootstrap::{BootstrapError, JoinRejection};
 use dnc_meta::{Error, Options};
 use dnc_meta_client::VoterChange;
 use dnc_proto::internal::VoterState::{self, New, Outside, Silent, Votes};
 
-use crate::kit::{LIMIT, Voters, eventually_as, node_id, register};
+use crate::kit::{TIMEOUT, Voters, eventually_ok, node_id, register};
 
-/// With the first of all voters on its list, and no others.
-fn knowing(voters: &Voters, id: u64, count: usize) -> Options {
+/// Options for voter `id` that list only the first `count` voters.
+fn options_listing(voters: &Voters, id: u64, count: usize) -> Options {
     let mut options = voters.options(id);
     options.voters.truncate(count);
     options
 }
 
-async fn change(voters: &Voters, id: u64, change: VoterChange) -> Result<()> {
-    match voters.client().change_voter(id, change, LIMIT).await? {
+async fn change_voter(voters: &Voters, id: u64, change: VoterChange) -> Result<()> {
+    match voters.client().change_voter(id, change, TIMEOUT).await? {
         Decision::Done { .. } => Ok(()),
         other => bail!("{change:?} {id}: {other:?}"),
     }
 }
 
-async fn refused(voters: &Voters, id: u64, change: VoterChange, why: &str) -> Result<()> {
-    match voters.client().change_voter(id, change, LIMIT).await? {
-        Decision::Refused(refused @ (Refusal::VoterNotAdded(..) | Refusal::VoterNotRemoved(..))) => {
-            ensure!(refused.to_string().contains(why), "{refused}");
+async fn expect_rejection(voters: &Voters, id: u64, change: VoterChange, reason: &str) -> Result<()> {
+    match voters.client().change_voter(id, change, TIMEOUT).await? {
+        Decision::Refused(
+            rejection @ (CatalogRejection::VoterNotAdded(..) | CatalogRejection::VoterNotRemoved(..)),
+        ) => {
+            ensure!(rejection.to_string().contains(reason), "{rejection}");
             Ok(())
         }
-        other => bail!("not refused: {other:?}"),
+        other => bail!("expected a rejection: {other:?}"),
     }
 }
 
-/// How the voters stand, by the word of the one that leads.
-async fn stand(voters: &Voters, wanted: &[VoterState]) -> Result<()> {
-    eventually_as(&format!("{wanted:?}"), || async {
-        let told = voters.client().voters().await.map_err(anyhow::Error::msg)?;
-        let found: Vec<VoterState> = told.voters.iter().map(dnc_proto::internal::VoterSeen::state).collect();
-        ensure!(told.leader > 0 && found == wanted, "{found:?}, led by {}", told.leader);
+/// Waits until the leader reports the `expected` voter states.
+async fn wait_for_states(voters: &Voters, expected: &[VoterState]) -> Result<()> {
+    eventually_ok(&format!("{expected:?}"), || async {
+        let status = voters.client().voters().await.map_err(anyhow::Error::msg)?;
+        let actual: Vec<VoterState> = status.voters.iter().map(dnc_proto::internal::VoterSeen::state).collect();
+        ensure!(status.leader > 0 && actual == expected, "{actual:?}, led by {}", status.leader);
         Ok(())
     })
     .await
 }
 
-async fn was_removed(voters: &mut Voters, id: u64) -> Result<()> {
-    match voters.ended(id).await? {
-        Err(Error::Bootstrap(BootstrapError::Refused(Refused::Removed { voter, .. }))) if voter == id => Ok(()),
-        other => bail!("voter {id} did not end as one that was removed: {other:?}"),
+async fn expect_removal_exit(voters: &mut Voters, id: u64) -> Result<()> {
+    match voters.wait_for_exit(id).await? {
+        Err(Error::Bootstrap(BootstrapError::Rejected(JoinRejection::Removed { voter, .. }))) if voter == id => Ok(()),
+        other => bail!("voter {id} did not exit with a removal error: {other:?}"),
     }
 }
 
@@ -55,62 +57,62 @@ async fn was_removed(voters: &mut Voters, id: u64) -> Result<()> {
 async fn a_group_grows_from_three_to_five_and_shrinks_to_three_others() -> Result<()> {
     let mut voters = Voters::new(5)?;
     for id in 1..=3 {
-        voters.start_with(id, knowing(&voters, id, 3))?;
+        voters.start_with(id, options_listing(&voters, id, 3))?;
     }
     for id in 1..=3 {
-        voters.ready(id).await?;
+        voters.wait_ready(id).await?;
     }
-    let first = node_id(&voters.client().propose(&register(1), LIMIT).await?)?;
+    let first = node_id(&voters.client().propose(&register(1), TIMEOUT).await?)?;
     voters.start(4)?;
-    // It is in nobody's way while the others are restarted, each when the one before is ready.
-    voters.ready(4).await?;
-    refused(&voters, 4, VoterChange::Add, "it is unknown to voters 1, 2, 3").await?;
+    // The new voter reports ready, so that it does not block a rolling restart of the others.
+    voters.wait_ready(4).await?;
+    expect_rejection(&voters, 4, VoterChange::Add, "it is unknown to voters 1, 2, 3").await?;
     for id in 1..=3 {
         voters.stop(id).await?;
         voters.start(id)?;
-        voters.ready(id).await?;
+        voters.wait_ready(id).await?;
     }
-    stand(&voters, &[Votes, Votes, Votes, New, Outside]).await?;
-    refused(&voters, 5, VoterChange::Add, "start it with an empty data directory first").await?;
+    wait_for_states(&voters, &[Votes, Votes, Votes, New, Outside]).await?;
+    expect_rejection(&voters, 5, VoterChange::Add, "start it with an empty data directory first").await?;
     voters.start(5)?;
-    voters.ready(5).await?;
+    voters.wait_ready(5).await?;
     for id in [4, 5, 4] {
-        change(&voters, id, VoterChange::Add).await?;
+        change_voter(&voters, id, VoterChange::Add).await?;
     }
-    stand(&voters, &[Votes; 5]).await?;
+    wait_for_states(&voters, &[Votes; 5]).await?;
 
-    // Five bear two failures.
+    // A group of 5 tolerates 2 failures.
     voters.stop(1).await?;
     voters.stop(2).await?;
-    voters.client().propose(&register(2), LIMIT).await?;
-    refused(&voters, 3, VoterChange::Remove, "only 2 of the 4 remaining voters").await?;
+    voters.client().propose(&register(2), TIMEOUT).await?;
+    expect_rejection(&voters, 3, VoterChange::Remove, "only 2 of the 4 remaining voters").await?;
     voters.start(1)?;
     voters.start(2)?;
-    stand(&voters, &[Votes; 5]).await?;
+    wait_for_states(&voters, &[Votes; 5]).await?;
 
-    // Whoever leads among them gives its leadership away first.
+    // If a removed voter is the leader, it transfers leadership first.
     for id in [1, 2, 1] {
-        change(&voters, id, VoterChange::Remove).await?;
-        voters.client().propose(&register(u128::from(id) + 10), LIMIT).await?;
+        change_voter(&voters, id, VoterChange::Remove).await?;
+        voters.client().propose(&register(u128::from(id) + 10), TIMEOUT).await?;
     }
     for id in [1, 2] {
-        was_removed(&mut voters, id).await?;
+        expect_removal_exit(&mut voters, id).await?;
     }
-    stand(&voters, &[Outside, Outside, Votes, Votes, Votes]).await?;
+    wait_for_states(&voters, &[Outside, Outside, Votes, Votes, Votes]).await?;
     voters.start(2)?;
-    was_removed(&mut voters, 2).await?;
-    refused(&voters, 2, VoterChange::Add, "start it with an empty data directory first").await?;
+    expect_removal_exit(&mut voters, 2).await?;
+    expect_rejection(&voters, 2, VoterChange::Add, "start it with an empty data directory first").await?;
 
-    // It comes again as any other does, and takes the last founder's place.
+    // Voter 2 rejoins like any new voter, and replaces the last initial member.
     std::fs::remove_dir_all(voters.data_dir(2))?;
     voters.start(2)?;
-    voters.ready(2).await?;
-    change(&voters, 2, VoterChange::Add).await?;
-    stand(&voters, &[Outside, Votes, Votes, Votes, Votes]).await?;
-    change(&voters, 3, VoterChange::Remove).await?;
-    was_removed(&mut voters, 3).await?;
+    voters.wait_ready(2).await?;
+    change_voter(&voters, 2, VoterChange::Add).await?;
+    wait_for_states(&voters, &[Outside, Votes, Votes, Votes, Votes]).await?;
+    change_voter(&voters, 3, VoterChange::Remove).await?;
+    expect_removal_exit(&mut voters, 3).await?;
     voters.stop(5).await?;
-    stand(&voters, &[Outside, Votes, Outside, Votes, Silent]).await?;
-    assert_eq!(node_id(&voters.client().propose(&register(1), LIMIT).await?)?, first);
+    wait_for_states(&voters, &[Outside, Votes, Outside, Votes, Silent]).await?;
+    assert_eq!(node_id(&voters.client().propose(&register(1), TIMEOUT).await?)?, first);
     Ok(())
 }

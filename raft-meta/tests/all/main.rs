@@ -1,4 +1,4 @@
-//! The meta group: voters in one process, with real connections and real disks.
+//! Integration tests of the meta group, with all voters in one process and real connections and disks.
 
 mod bootstrap;
 mod catalog;

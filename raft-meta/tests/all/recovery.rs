@@ -1,10 +1,10 @@
-//! Shards are recovered without nodes only while none of these answers the meta group.
+//! Tests that a shard recovery is rejected while the meta group can reach a node that it declares lost.
 
 use std::net::SocketAddr;
 
-use crate::kit::{LIMIT, Voters, eventually, node_id, register};
+use crate::kit::{TIMEOUT, Voters, eventually, node_id, register};
 use anyhow::{Result, ensure};
-use dnc_core::catalog::{Change, Decision, NodeAddresses, Refusal, Survivor};
+use dnc_core::catalog::{CatalogRejection, Change, Decision, NodeAddresses, Survivor};
 use dnc_core::ids::{Position, RequestId, ShardId};
 use dnc_proto::internal as wire;
 use dnc_proto::internal::node_service_server::{NodeService, NodeServiceServer};
@@ -12,16 +12,16 @@ use tokio::net::TcpListener;
 use tonic::transport::server::TcpIncoming;
 use tonic::{Request, Response, Status};
 
-/// A node that says who it is, and nothing else.
-struct Answers(u64);
+/// A stub node that only reports its ID.
+struct StubNode(u64);
 
 #[tonic::async_trait]
-impl NodeService for Answers {
+impl NodeService for StubNode {
     async fn replicas(&self, _: Request<wire::ReplicasRequest>) -> Result<Response<wire::ReplicasResponse>, Status> {
         Ok(Response::new(wire::ReplicasResponse { node: self.0, ..Default::default() }))
     }
 
-    // Nobody calls these here.
+    // The test calls none of the remaining methods.
 
     async fn check(&self, _: Request<wire::NodeCheckRequest>) -> Result<Response<wire::NodeCheckResponse>, Status> {
         Err(Status::unimplemented(""))
@@ -69,7 +69,7 @@ fn recover(id: u128, lost: [u64; 2], survivor: u64) -> Change {
     let last = Position { term: 1, index: 1 };
     Change::Recover {
         id: RequestId(id),
-        why: "two machines burnt".into(),
+        reason: "two machines burnt".into(),
         lost: lost.into(),
         shards: vec![Survivor { shard: ShardId(0), node: survivor, last, generation: 0 }],
         now_ms: 1,
@@ -77,34 +77,35 @@ fn recover(id: u128, lost: [u64; 2], survivor: u64) -> Change {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_shard_is_recovered_without_a_node_that_answers_the_meta_group() -> Result<()> {
-    let voters = Voters::three().await?;
-    let following = voters.follow(&[1, 2, 3]);
+async fn recovery_is_rejected_while_lost_node_is_reachable() -> Result<()> {
+    let voters = Voters::start_three().await?;
+    let follower = voters.follow(&[1, 2, 3]);
     let client = voters.client();
     let listener = TcpListener::bind(SocketAddr::from(([127, 0, 0, 1], 0))).await?;
     let addresses = NodeAddresses { service: listener.local_addr()?.to_string(), raft: "node-1:7502".into() };
-    let here = Change::RegisterNode { incarnation: 1, addresses, zone: "z1".into(), runs: Default::default() };
-    let answers = node_id(&client.propose(&here, LIMIT).await?)?;
-    let gone = node_id(&client.propose(&register(2), LIMIT).await?)?;
-    let left = node_id(&client.propose(&register(3), LIMIT).await?)?;
-    let cache = following.cache.clone();
+    let register_stub =
+        Change::RegisterNode { incarnation: 1, addresses, zone: "z1".into(), release: Default::default() };
+    let reachable = node_id(&client.propose(&register_stub, TIMEOUT).await?)?;
+    let down = node_id(&client.propose(&register(2), TIMEOUT).await?)?;
+    let survivor = node_id(&client.propose(&register(3), TIMEOUT).await?)?;
+    let cache = follower.cache.clone();
     eventually("the shards are placed", || !cache.get().catalog.shard_map.replicas.is_empty()).await?;
 
     let incoming = TcpIncoming::from(listener);
-    let server = tonic::transport::Server::builder().add_service(NodeServiceServer::new(Answers(answers)));
+    let server = tonic::transport::Server::builder().add_service(NodeServiceServer::new(StubNode(reachable)));
     let serving = tokio::spawn(server.serve_with_incoming(incoming));
-    let refused = client.propose(&recover(1, [answers, gone], left), LIMIT).await?;
-    let Decision::Refused(Refusal::BadRecovery(why)) = refused else { anyhow::bail!("{refused:?}") };
-    ensure!(why.contains(&format!("node {answers} is reachable")), "{why}");
+    let rejected = client.propose(&recover(1, [reachable, down], survivor), TIMEOUT).await?;
+    let Decision::Refused(CatalogRejection::BadRecovery(reason)) = rejected else { anyhow::bail!("{rejected:?}") };
+    ensure!(reason.contains(&format!("node {reachable} is reachable")), "{reason}");
     ensure!(cache.get().catalog.recoveries.past.is_empty());
 
     serving.abort();
     serving.await.ok();
     for _ in 0..2 {
-        let done = client.propose(&recover(2, [answers, gone], left), LIMIT).await?;
-        ensure!(matches!(done, Decision::Done { .. }), "{done:?}");
+        let decision = client.propose(&recover(2, [reachable, down], survivor), TIMEOUT).await?;
+        ensure!(matches!(decision, Decision::Done { .. }), "{decision:?}");
     }
-    eventually("it is decided, once", || cache.get().catalog.recoveries.past.len() == 1).await?;
+    eventually("the recovery is applied exactly once", || cache.get().catalog.recoveries.past.len() == 1).await?;
     ensure!(cache.get().catalog.generation(ShardId(0)) == 1);
-    following.end().await
+    follower.shutdown().await
 }

@@ -7,17 +7,17 @@ use dnc_proto::v1;
 
 use super::Call;
 
-/// A request that names who makes a change.
+/// A request that names the author of a change.
 pub trait Attributed {
-    /// The fields with that name.
-    fn names(&mut self) -> impl Iterator<Item = &mut String>;
+    /// The fields that contain the author's name.
+    fn author_fields(&mut self) -> impl Iterator<Item = &mut String>;
 }
 
 impl Call {
-    /// The request, in the name of the signed-in user if there is one.
+    /// Replaces the request's author with the signed-in user, if there is one.
     pub fn attributed<R: Attributed>(&self, mut request: R) -> R {
         if let Some(user) = self.ticket.session().and_then(Session::user) {
-            request.names().for_each(|name| user.clone_into(name));
+            request.author_fields().for_each(|name| user.clone_into(name));
         }
         request
     }
@@ -26,7 +26,7 @@ impl Call {
 macro_rules! attributed {
     ($($request:ident.$field:ident),* $(,)?) => {$(
         impl Attributed for v1::$request {
-            fn names(&mut self) -> impl Iterator<Item = &mut String> {
+            fn author_fields(&mut self) -> impl Iterator<Item = &mut String> {
                 std::iter::once(&mut self.$field)
             }
         }
@@ -48,13 +48,13 @@ attributed!(
 );
 
 impl Attributed for v1::BulkAddSuppressionsRequest {
-    fn names(&mut self) -> impl Iterator<Item = &mut String> {
-        self.items.iter_mut().flat_map(Attributed::names)
+    fn author_fields(&mut self) -> impl Iterator<Item = &mut String> {
+        self.items.iter_mut().flat_map(Attributed::author_fields)
     }
 }
 
 impl Attributed for v1::BulkGrantExemptionsRequest {
-    fn names(&mut self) -> impl Iterator<Item = &mut String> {
-        self.items.iter_mut().flat_map(Attributed::names)
+    fn author_fields(&mut self) -> impl Iterator<Item = &mut String> {
+        self.items.iter_mut().flat_map(Attributed::author_fields)
     }
 }

@@ -1,4 +1,4 @@
-//! An admitted request.
+//! The per-request state that a handler receives after authentication and admission control.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -14,9 +14,9 @@ use crate::{Context, Result};
 /// One request to an operation. It dereferences to the router's [`Context`].
 #[derive(Clone)]
 pub struct Call {
-    /// The router.
+    /// The router's shared state.
     pub context: Arc<Context>,
-    /// The request's admission.
+    /// Proof that the request passed authentication and admission control.
     pub ticket: Ticket,
     /// The client's timeout, if it sent one.
     pub timeout: Option<Duration>,
@@ -33,7 +33,7 @@ impl Call {
         Ok(self.ticket.tenant()?)
     }
 
-    /// The same for a request that may concern all tenants. If it does, it needs a cluster-wide key.
+    /// Like [`Self::tenant`], for a request that may apply to all tenants. If it does, it needs a cluster-wide key.
     pub fn tenant_or_all(&self, is_cluster_wide: bool) -> Result<TenantId> {
         if !is_cluster_wide {
             return self.tenant();
@@ -44,7 +44,7 @@ impl Call {
 
     /// The request ID for spans, with any phone number in it masked.
     pub fn masked_request_id(&self) -> String {
-        masked(self.ticket.request_id(), log_key(&self.cluster.known().catalog)).into_owned()
+        masked(self.ticket.request_id(), log_key(&self.cluster.snapshot().catalog)).into_owned()
     }
 }
 

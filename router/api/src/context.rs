@@ -1,4 +1,4 @@
-//! What all services of a router share.
+//! The state and settings that all services of a router share.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -19,9 +19,9 @@ pub struct Context {
     pub pipeline: Pipeline,
     /// The settings of the APIs.
     pub settings: Settings,
-    /// The uploads that may be processed concurrently.
+    /// Limits concurrent uploads.
     pub upload_slots: Arc<Shares>,
-    /// Canceled when the router begins to shut down.
+    /// Canceled when the router starts to shut down.
     pub stop: CancellationToken,
     /// Canceled when the router knows whether this cluster replaces a lost one.
     pub predecessor_search: CancellationToken,
@@ -38,15 +38,15 @@ pub struct Settings {
     pub check_deadline: Duration,
     /// The time limit of a write.
     pub write_deadline: Duration,
-    /// The time for a request's head to arrive.
+    /// The timeout for reading a request's headers.
     pub header_read: Duration,
     /// The age at which a client is asked to reconnect.
     pub max_connection_age: Duration,
     /// The largest REST body, except for bulk writes and uploads.
     pub max_body_bytes: usize,
-    /// The most numbers in a REST bulk check.
+    /// The maximum count of numbers in a REST bulk check.
     pub max_bulk_rest: usize,
-    /// The largest upload, also when it is unpacked.
+    /// The size limit of an upload, both before and after decompression.
     pub max_upload_bytes: u64,
     /// The longest pause in an upload.
     pub upload_idle: Duration,
@@ -62,7 +62,7 @@ impl Context {
     /// Whether this router has finished starting.
     pub fn is_ready(&self) -> bool {
         self.predecessor_search.is_cancelled()
-            && dnc_cluster::can_answer(&self.cluster.known().catalog)
+            && dnc_cluster::can_serve(&self.cluster.snapshot().catalog)
             && self.cluster.knows_time()
             && self.pipeline.audit().is_ready()
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use dnc_core::failure::{Failure, Invalid, Kind};
+use dnc_core::failure::{Failure, FailureKind, InvalidField};
 use dnc_diagnostic::{Diagnose, Reason};
 use dnc_proto::v1;
 
@@ -10,17 +10,17 @@ use dnc_proto::v1;
 pub type Result<T> = std::result::Result<T, Error>;
 
 /// The error of an operation. The error types of the services convert to it.
-pub struct Error(pub Box<Details>);
+pub struct Error(pub Box<ErrorData>);
 
-/// What gRPC and REST report about a failure.
+/// The fields that gRPC and REST report for a failure.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
-pub struct Details {
-    kind: Kind,
+pub struct ErrorData {
+    kind: FailureKind,
     message: String,
     reason: Reason,
     retry_after: Option<Duration>,
-    invalid: Option<Invalid>,
+    invalid: Option<InvalidField>,
     /// The bad lines or failed safety checks of an import or activation.
     pub import: Option<v1::ImportFailure>,
 }
@@ -28,12 +28,12 @@ pub struct Details {
 impl Error {
     /// Captures a service's error.
     pub fn new(failure: &dyn Failure) -> Self {
-        Self(Box::new(Details {
+        Self(Box::new(ErrorData {
             kind: failure.kind(),
             message: failure.to_string(),
             reason: failure.reason(),
             retry_after: failure.retry_after(),
-            invalid: failure.invalid().cloned(),
+            invalid: failure.invalid_field().cloned(),
             import: None,
         }))
     }
@@ -53,15 +53,15 @@ macro_rules! from_failures {
 }
 
 from_failures!(
-    Invalid,
+    InvalidField,
     dnc_pipeline::AuthError,
     dnc_pipeline::Rejection,
     dnc_pipeline::TenantError,
     crate::upload::UploadError
 );
 
-impl Failure for Details {
-    fn kind(&self) -> Kind {
+impl Failure for ErrorData {
+    fn kind(&self) -> FailureKind {
         self.kind
     }
 
@@ -69,12 +69,12 @@ impl Failure for Details {
         self.retry_after
     }
 
-    fn invalid(&self) -> Option<&Invalid> {
+    fn invalid_field(&self) -> Option<&InvalidField> {
         self.invalid.as_ref()
     }
 }
 
-impl Diagnose for Details {
+impl Diagnose for ErrorData {
     fn reason(&self) -> Reason {
         self.reason.clone()
     }

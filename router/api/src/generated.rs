@@ -8,7 +8,7 @@ use axum::extract::{FromRequestParts, Path};
 pub use axum::http::StatusCode;
 use axum::http::request::Parts;
 pub use axum::response::{IntoResponse, Response};
-pub use dnc_core::failure::Invalid;
+pub use dnc_core::failure::InvalidField;
 pub use dnc_proto::v1;
 pub use tracing::Instrument;
 pub use utoipa_axum::router::OpenApiRouter;
@@ -24,9 +24,9 @@ impl<S: Send + Sync> FromRequestParts<S> for PathValues {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
-        Path::from_request_parts(parts, state).await.map(|Path(values)| Self(values)).map_err(|why| {
-            let what = if why.body_text().contains("`phone`") { "number" } else { "name" };
-            Problem::malformed(format!("the {what} in the path is not valid UTF-8"))
+        Path::from_request_parts(parts, state).await.map(|Path(values)| Self(values)).map_err(|error| {
+            let label = if error.body_text().contains("`phone`") { "number" } else { "name" };
+            Problem::malformed(format!("the {label} in the path is not valid UTF-8"))
         })
     }
 }
@@ -42,6 +42,6 @@ pub fn comma_separated(list: &str) -> Vec<String> {
 }
 
 /// Rejects an explicit 0, and returns 0 for an omitted parameter.
-pub fn not_zero<T: Default + PartialEq>(name: &'static str, given: Option<T>, detail: &str) -> Result<T, Invalid> {
-    if given == Some(T::default()) { Err(Invalid::new(name, detail)) } else { Ok(given.unwrap_or_default()) }
+pub fn not_zero<T: Default + PartialEq>(name: &'static str, value: Option<T>, detail: &str) -> Result<T, InvalidField> {
+    if value == Some(T::default()) { Err(InvalidField::new(name, detail)) } else { Ok(value.unwrap_or_default()) }
 }

@@ -1,7 +1,9 @@
-//! What a router service needs to own its API: the [`Service`] trait, a request's [`Call`], errors, and REST and gRPC plumbing.
+//! The building blocks of a router service's API: the [`Service`] trait, a request's [`Call`], errors, and REST and
+//! gRPC plumbing.
 //!
-//! It depends on no service and opens no socket. `dnc_server` admits each request and dispatches it to a service's handler. An
-//! operation is a method with the name of its RPC, which `dnc_proto::handlers!` exposes over both protocols. Start at [`Service`].
+//! This crate depends on no service and opens no socket. `dnc_server` admits each request and dispatches it to a
+//! service's handler. An operation is a method with the name of its RPC, which `dnc_proto::handlers!` exposes over both
+//! protocols. Start at [`Service`].
 
 mod attribution;
 mod call;
@@ -22,7 +24,7 @@ use futures::future::BoxFuture;
 pub use self::call::Call;
 pub use self::context::{Context, Settings};
 pub use self::error::{Error, Result};
-pub use self::origin::{BadOrigin, Origin};
+pub use self::origin::{Origin, ParseOriginError};
 
 /// Background work that ends when [`Context::stop`] is canceled.
 pub type Task = BoxFuture<'static, ()>;

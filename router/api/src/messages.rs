@@ -1,14 +1,14 @@
 //! Parts of messages that several services return.
 
 use dnc_core::area::Area;
-use dnc_core::audit::Policy;
+use dnc_core::audit::TenantAuditPolicy;
 use dnc_core::catalog::Catalog;
 use dnc_core::ids::TenantId;
 use dnc_core::registry::Registry;
 use dnc_core::tenant::Tenant;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
-pub use dnc_read::answer::at;
+pub use dnc_read::response::millis_to_proto;
 
 /// Area codes as text.
 pub fn area_names<'a>(areas: impl IntoIterator<Item = &'a Area>) -> Vec<String> {
@@ -28,8 +28,8 @@ pub fn undecided_note(Tenant { name: tenant, .. }: &Tenant, Registry { name: reg
     ))
 }
 
-/// A policy as a message.
-pub fn audit_policy(policy: &Policy) -> v1::AuditPolicy {
+/// Converts an audit policy to its Protobuf message.
+pub fn audit_policy(policy: &TenantAuditPolicy) -> v1::AuditPolicy {
     v1::AuditPolicy {
         recording: policy.recording.as_str().into(),
         keep_checks_days: policy.keep_checks.into(),
@@ -39,9 +39,9 @@ pub fn audit_policy(policy: &Policy) -> v1::AuditPolicy {
     }
 }
 
-/// The released text of a registry's or a tenant's `notes`, which ends with the command that resolves each. Current front ends
-/// read `diagnostics` instead.
-pub fn released_notes(diagnostics: &[Diagnostic]) -> Vec<String> {
+/// The `notes` of a registry or tenant as earlier releases returned them: each ends with the command that resolves it.
+/// Current front ends read `diagnostics` instead.
+pub fn legacy_notes(diagnostics: &[Diagnostic]) -> Vec<String> {
     let text = |note: &Diagnostic| {
         let [registry, tenant] = ["registry", "tenant"].map(|name| note.params.get(name).cloned().unwrap_or_default());
         match note.code.as_str() {

@@ -5,43 +5,45 @@ use std::str::FromStr;
 use http::Uri;
 use serde::{Deserialize, Serialize};
 
-/// Where a page comes from, as browsers say it: scheme, host, and port unless it is the scheme's own.
+/// A web origin as in the `Origin` header: scheme, host, and port unless it is the scheme's default.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Origin(String);
 
-/// Text that is no origin.
+/// A string that is not a valid origin.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid origin `{0}`: expected a URL without a path, such as https://crm.example or http://localhost:3000")]
-pub struct BadOrigin(String);
+pub struct ParseOriginError(String);
 
 impl Origin {
-    /// As browsers send it.
+    /// The origin in the form that browsers send.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 }
 
 impl FromStr for Origin {
-    type Err = BadOrigin;
+    type Err = ParseOriginError;
 
-    fn from_str(text: &str) -> Result<Self, BadOrigin> {
-        let bad = || BadOrigin(text.into());
-        // A browser's address line ends with a slash.
-        let given = text.trim().trim_end_matches('/').to_ascii_lowercase();
-        let uri: Uri = given.parse().map_err(|_| bad())?;
-        let authority = uri.authority().filter(|authority| !authority.as_str().contains('@')).ok_or_else(bad)?;
+    fn from_str(text: &str) -> Result<Self, ParseOriginError> {
+        let invalid = || ParseOriginError(text.into());
+        // A URL copied from a browser's address bar ends with a slash.
+        let normalized = text.trim().trim_end_matches('/').to_ascii_lowercase();
+        let uri: Uri = normalized.parse().map_err(|_| invalid())?;
+        let authority = uri.authority().filter(|authority| !authority.as_str().contains('@')).ok_or_else(invalid)?;
         match uri.scheme_str() {
-            Some(scheme @ ("http" | "https")) if given == format!("{scheme}://{authority}") => Ok(Self(given)),
-            _ => Err(bad()),
+            Some(scheme @ ("http" | "https")) if normalized == format!("{scheme}://{authority}") => {
+                Ok(Self(normalized))
+            }
+            _ => Err(invalid()),
         }
     }
 }
 
 impl TryFrom<String> for Origin {
-    type Error = BadOrigin;
+    type Error = ParseOriginError;
 
-    fn try_from(text: String) -> Result<Self, BadOrigin> {
+    fn try_from(text: String) -> Result<Self, ParseOriginError> {
         text.parse()
     }
 }
@@ -57,17 +59,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn origins_are_read_as_people_copy_them_and_nothing_else_is_one() {
-        for (given, read) in [
+    fn normalizes_pasted_origins_and_rejects_other_text() {
+        for (input, expected) in [
             ("https://crm.example", "https://crm.example"),
             ("HTTP://Localhost:3000/", "http://localhost:3000"),
             (" https://[::1]:8443 ", "https://[::1]:8443"),
         ] {
-            assert_eq!(given.parse::<Origin>().map(String::from), Ok(read.into()));
+            assert_eq!(input.parse::<Origin>().map(String::from), Ok(expected.into()));
         }
-        for bad in ["", "*", "crm.example", "https://", "https://a/b", "https://me@a", "ftp://a", "https://a?b", "null"]
+        for invalid in
+            ["", "*", "crm.example", "https://", "https://a/b", "https://me@a", "ftp://a", "https://a?b", "null"]
         {
-            assert_eq!(bad.parse::<Origin>(), Err(BadOrigin(bad.into())), "{bad}");
+            assert_eq!(invalid.parse::<Origin>(), Err(ParseOriginError(invalid.into())), "{invalid}");
         }
     }
 }

@@ -8,7 +8,7 @@ use axum::Json;
 use axum::body::Body;
 use axum::http::{HeaderMap, StatusCode};
 use dnc_cluster::shares::{Account, Permit};
-use dnc_core::failure::{Failure, Invalid, Kind};
+use dnc_core::failure::{Failure, FailureKind, InvalidField};
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_files::ColumnMapping;
 use dnc_proto::v1;
@@ -17,14 +17,14 @@ use prost::bytes::Bytes;
 use tokio::io::{AsyncSeekExt, AsyncWriteExt};
 use tokio::time::{Instant, timeout_at};
 
-use crate::rest::{ADVICE, Problem, essence};
+use crate::rest::{ADVICE, Problem, media_type};
 use crate::{Call, Result};
 
 /// The most text that an uploaded workbook may keep in the router's memory.
 const MAX_WORKBOOK_BYTES: u64 = 64 << 20;
 
-/// The time for a whole file to arrive, so that a slow client cannot keep its slot.
-const MAX_TIME: Duration = Duration::from_secs(3_600);
+/// The time limit for receiving a whole file, so that a slow client cannot keep its slot.
+const UPLOAD_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 /// Why an upload was not accepted.
 #[derive(Debug, thiserror::Error)]
@@ -40,39 +40,39 @@ pub enum UploadError {
     Spool(#[from] io::Error),
 }
 
-/// A file that has arrived completely. It occupies a slot until it is dropped.
-pub struct Spooled {
+/// A completely received upload in a temporary file. It occupies an upload slot until it is dropped.
+pub struct SpooledFile {
     /// Positioned at its start.
     pub file: File,
-    /// One of `max_uploads`.
+    /// One of the router's `max_uploads` slots.
     pub slot: Permit,
 }
 
-/// The name of a file in messages, and how it is read.
-pub fn settings(
+/// Validates an upload's parameters. Returns the file name to use in messages, and the options for parsing the file.
+pub fn name_and_options(
     file_name: String,
     default_country: u32,
     max_bytes: u64,
-) -> std::result::Result<(String, dnc_files::Options), Invalid> {
-    Invalid::limit("file_name", &file_name, 255)?;
+) -> std::result::Result<(String, dnc_files::Options), InvalidField> {
+    InvalidField::check_len("file_name", &file_name, 255)?;
     let default_country = u16::try_from(default_country.max(1)).ok().filter(|code| *code <= 999);
-    let reading = dnc_files::Options {
-        default_country: default_country.ok_or_else(|| Invalid::new("default_country", "must be at most 999"))?,
+    let read_options = dnc_files::Options {
+        default_country: default_country.ok_or_else(|| InvalidField::new("default_country", "must be at most 999"))?,
         max_bytes,
         max_workbook_bytes: MAX_WORKBOOK_BYTES,
         ..dnc_files::Options::default()
     };
-    Ok((if file_name.is_empty() { "upload".into() } else { file_name }, reading))
+    Ok((if file_name.is_empty() { "upload".into() } else { file_name }, read_options))
 }
 
 /// Takes one of the tenant's slots, and stores the file.
-pub async fn spool(call: &Call, mut chunks: impl Stream<Item = Result<Bytes>> + Unpin) -> Result<Spooled> {
-    let slot = call.upload_slots.take(Account::Tenant(call.tenant()?), 1, &call.cluster.known().catalog);
-    let slot = slot.map_err(|why| UploadError::Busy(why.retry_after))?;
+pub async fn spool(call: &Call, mut chunks: impl Stream<Item = Result<Bytes>> + Unpin) -> Result<SpooledFile> {
+    let slot = call.upload_slots.try_acquire(Account::Tenant(call.tenant()?), 1, &call.cluster.snapshot().catalog);
+    let slot = slot.map_err(|error| UploadError::Busy(error.retry_after))?;
     let (max, idle) = (call.settings.max_upload_bytes, call.settings.upload_idle);
     let mut file =
         tokio::fs::File::from_std(tempfile::tempfile_in(&call.settings.spool_dir).map_err(UploadError::Spool)?);
-    let (mut bytes, deadline) = (0, Instant::now() + MAX_TIME);
+    let (mut bytes, deadline) = (0, Instant::now() + UPLOAD_TIMEOUT);
     while let Some(chunk) =
         timeout_at(deadline.min(Instant::now() + idle), chunks.next()).await.map_err(|_| UploadError::Interrupted)?
     {
@@ -85,7 +85,7 @@ pub async fn spool(call: &Call, mut chunks: impl Stream<Item = Result<Bytes>> + 
     }
     file.flush().await.map_err(UploadError::Spool)?;
     file.rewind().await.map_err(UploadError::Spool)?;
-    Ok(Spooled { file: file.into_std().await, slot })
+    Ok(SpooledFile { file: file.into_std().await, slot })
 }
 
 /// Stores an opt-out file, an exemption file or a call log.
@@ -94,29 +94,29 @@ pub async fn receive(
     file_name: &str,
     default_country: u32,
     chunks: impl Stream<Item = Result<Bytes>> + Unpin,
-) -> Result<UploadedFile<Spooled>> {
-    let (name, reading) = settings(file_name.into(), default_country, call.settings.max_upload_bytes)?;
-    Ok(UploadedFile { name, content: spool(call, chunks).await?, reading })
+) -> Result<UploadedFile<SpooledFile>> {
+    let (name, read_options) = name_and_options(file_name.into(), default_country, call.settings.max_upload_bytes)?;
+    Ok(UploadedFile { name, content: spool(call, chunks).await?, read_options })
 }
 
-impl Read for Spooled {
+impl Read for SpooledFile {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         self.file.read(buffer)
     }
 }
 
-impl Seek for Spooled {
+impl Seek for SpooledFile {
     fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
         self.file.seek(to)
     }
 }
 
 impl Failure for UploadError {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FailureKind {
         match self {
-            Self::Busy(_) => Kind::Exhausted,
-            Self::TooLarge(_) | Self::Interrupted => Kind::Invalid,
-            Self::Spool(_) => Kind::Unavailable,
+            Self::Busy(_) => FailureKind::Exhausted,
+            Self::TooLarge(_) | Self::Interrupted => FailureKind::Invalid,
+            Self::Spool(_) => FailureKind::Unavailable,
         }
     }
 
@@ -125,33 +125,33 @@ impl Failure for UploadError {
     }
 }
 
-/// A file that has arrived completely.
+/// A completely received file, with the options for parsing it.
 pub struct UploadedFile<R> {
     /// Its name, for messages.
     pub name: String,
     /// Its bytes.
     pub content: R,
     /// Its default country and limits.
-    pub reading: dnc_files::Options,
+    pub read_options: dnc_files::Options,
 }
 
 /// The items of a comma-separated parameter.
-pub fn items_of(list: &str) -> impl Iterator<Item = &str> {
+pub fn split_items(list: &str) -> impl Iterator<Item = &str> {
     list.split(',').filter(|item| !item.trim().is_empty())
 }
 
 /// The column mappings in a parameter.
-pub fn mappings(list: &str) -> std::result::Result<Vec<ColumnMapping>, Invalid> {
-    items_of(list).map(|item| item.parse().map_err(|why: &str| Invalid::new("column", why))).collect()
+pub fn column_mappings(list: &str) -> std::result::Result<Vec<ColumnMapping>, InvalidField> {
+    split_items(list).map(|item| item.parse().map_err(|error: &str| InvalidField::new("column", error))).collect()
 }
 
-/// The bytes of a file that is the body of a request.
+/// Streams the file in a request's body. Rejects multipart forms.
 #[expect(clippy::result_large_err, reason = "handlers return it")]
 pub fn chunks(
     headers: &HeaderMap,
     body: Body,
 ) -> std::result::Result<impl Stream<Item = Result<Bytes>> + Unpin + use<>, Problem> {
-    if essence(headers).to_ascii_lowercase().starts_with("multipart/") {
+    if media_type(headers).to_ascii_lowercase().starts_with("multipart/") {
         return Err(Problem::malformed("send the file itself as the body, not a form: curl --data-binary @FILE"));
     }
     Ok(body.into_data_stream().map_err(|_| UploadError::Interrupted.into()))
@@ -172,17 +172,17 @@ pub fn response(mut result: v1::UploadResult) -> (StatusCode, Json<v1::UploadRes
 #[macro_export]
 macro_rules! header_and_file {
     ($call:expr, $parts:expr, $module:ident) => {{
-        use dnc_core::failure::Invalid;
+        use dnc_core::failure::InvalidField;
         use dnc_proto::v1::$module::Part;
         use futures::StreamExt;
         use $crate::upload::{UploadError, receive};
         let first = $parts.message().await.map_err(|_| UploadError::Interrupted)?;
         let Some(Part::Header(header)) = first.and_then(|first| first.part) else {
-            return Err(Invalid::new("header", "must be the first message").into());
+            return Err(InvalidField::new("header", "must be the first message").into());
         };
         let chunks = $parts.map(|part| match part.map_err(|_| UploadError::Interrupted)?.part {
             Some(Part::Chunk(chunk)) => Ok(chunk.into()),
-            Some(Part::Header(_)) | None => Err(Invalid::new("part", "must be a chunk after the header").into()),
+            Some(Part::Header(_)) | None => Err(InvalidField::new("part", "must be a chunk after the header").into()),
         });
         let file = receive($call, &header.file_name, header.default_country, chunks).await?;
         (header, file)

@@ -1,7 +1,7 @@
-//! Who makes a change, for the audit log.
+//! The identity that the audit log records with a change.
 //!
-//! The doors know whose call it is, and the way to the shards and to the meta group must say so; all that lies between need not know.
-//! So the caller's key goes with the task. Work that is spawned for a caller takes it along by [`along`].
+//! An endpoint knows the client, and writes to the shards and the meta group must name it, but the code in between does
+//! not need it. So the name of the client's key is a task-local value. Spawned tasks get it with [`inherit`].
 
 use std::sync::{Arc, OnceLock};
 
@@ -15,30 +15,30 @@ tokio::task_local! {
 
 static ROUTER: OnceLock<String> = OnceLock::new();
 
-/// Does work for whoever has this key.
-pub fn acting<F: Future>(key: Arc<str>, work: F) -> impl Future<Output = F::Output> {
+/// Runs `work` on behalf of the key with this name.
+pub fn run_as<F: Future>(key: Arc<str>, work: F) -> impl Future<Output = F::Output> {
     KEY.scope(Some(key), work)
 }
 
-/// Does work for the same caller as this task.
-pub fn along<F: Future>(work: F) -> impl Future<Output = F::Output> + use<F> {
+/// Runs `work` on behalf of the current task's client. Use it when spawning a task.
+pub fn inherit<F: Future>(work: F) -> impl Future<Output = F::Output> + use<F> {
     KEY.scope(key(), work)
 }
 
-/// Who acts now.
+/// The current task's key name, with this router's name and the current time.
 pub fn current() -> Actor {
-    Actor { key: key().as_deref().unwrap_or_default().into(), router: router().into(), at_ms: now_ms() }
+    Actor { key: key().as_deref().unwrap_or_default().into(), router: router_name().into(), at_ms: now_ms() }
 }
 
-/// Names this router by its machine and its port: where it listens is the same for all pods.
-pub fn name_router(port: u16) {
+/// Names this router by its host name and port, because the listen address is the same for all pods.
+pub fn set_router_name(port: u16) {
     let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     // Only tests run several routers in one process.
     let _ = ROUTER.set(format!("{}:{port}", host.trim()));
 }
 
-/// This router's name in records.
-pub fn router() -> &'static str {
+/// This router's name in audit records.
+pub fn router_name() -> &'static str {
     ROUTER.get().map_or("", String::as_str)
 }
 
@@ -51,10 +51,14 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn spawned_work_is_a_callers_only_if_it_is_taken_along() {
-        let whose = || async { current().key };
-        let keys = acting("ops".into(), async {
-            (whose().await, tokio::spawn(along(whose())).await.ok(), tokio::spawn(whose()).await.ok())
+    async fn spawned_task_has_the_key_only_if_inherited() {
+        let current_key = || async { current().key };
+        let keys = run_as("ops".into(), async {
+            (
+                current_key().await,
+                tokio::spawn(inherit(current_key())).await.ok(),
+                tokio::spawn(current_key()).await.ok(),
+            )
         });
         assert_eq!(keys.await, ("ops".into(), Some("ops".into()), Some(String::new())));
     }

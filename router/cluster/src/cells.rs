@@ -1,11 +1,11 @@
-//! Values in the [cells](dnc_core::cell) of a shard, by which routers take turns.
+//! Reads and writes [cells](dnc_core::cell): versioned values in one shard that routers use to coordinate.
 
 use std::time::Duration;
 
 use dnc_core::cell::{CELL_SHARD, Cell, CellName};
 use dnc_core::codec;
-use dnc_core::command::{ShardCommand, ShardRefusal, ShardReply};
-use dnc_core::query::{ShardAnswer, ShardQuery};
+use dnc_core::command::{ShardCommand, ShardRejection, ShardReply};
+use dnc_core::query::{QueryResponse, ShardQuery};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
@@ -13,35 +13,35 @@ use tokio::time::Instant;
 use crate::cluster::SharedCluster;
 use crate::{QueryError, WriteError};
 
-/// Time to read one.
-const READ: Duration = Duration::from_secs(2);
-/// Time to write one.
-pub const WRITE: Duration = Duration::from_secs(4);
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
+/// The time limit for writing a cell.
+pub const WRITE_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// The version of a cell, and its value; the default before the first write.
+/// Returns a cell's version and value, or 0 and the default value before the first write.
 pub async fn read<T: DeserializeOwned + Default>(
     cluster: &SharedCluster,
     name: CellName,
 ) -> Result<(u64, T), QueryError> {
-    let unreadable = QueryError::BadAnswer(CELL_SHARD);
-    match cluster.query(CELL_SHARD, &ShardQuery::Cell(name), Instant::now() + READ).await? {
-        ShardAnswer::Cell(Cell { version: 0, .. }) => Ok((0, T::default())),
-        ShardAnswer::Cell(Cell { version, bytes }) => Ok((version, codec::decode(&bytes).map_err(|_| unreadable)?)),
-        _ => Err(unreadable),
+    let decode_error = QueryError::BadResponse(CELL_SHARD);
+    match cluster.query(CELL_SHARD, &ShardQuery::Cell(name), Instant::now() + READ_TIMEOUT).await? {
+        QueryResponse::Cell(Cell { version: 0, .. }) => Ok((0, T::default())),
+        QueryResponse::Cell(Cell { version, bytes }) => Ok((version, codec::decode(&bytes).map_err(|_| decode_error)?)),
+        _ => Err(decode_error),
     }
 }
 
-/// Replaces this version of a cell by the next. False if the cell has gone on: perhaps from an earlier attempt of this very write.
-pub async fn replace(
+/// Writes the next version of a cell if it is still at `version`. Returns false if it has changed, possibly through an
+/// earlier attempt of this same write.
+pub async fn compare_and_swap(
     cluster: &SharedCluster,
     name: CellName,
     version: u64,
     value: &(impl Serialize + Sync),
 ) -> Result<bool, WriteError> {
     let command = ShardCommand::SetCell(name, Cell { version: version + 1, bytes: codec::encode(value) });
-    match cluster.write(CELL_SHARD, &command, Instant::now() + WRITE).await? {
+    match cluster.write(CELL_SHARD, &command, Instant::now() + WRITE_TIMEOUT).await? {
         ShardReply::Done => Ok(true),
-        ShardReply::Refused(ShardRefusal::Overtaken) => Ok(false),
+        ShardReply::Refused(ShardRejection::ConcurrentChange) => Ok(false),
         _ => Err(WriteError::BadReply(CELL_SHARD)),
     }
 }

@@ -1,49 +1,49 @@
 //! The interface between a router's services and the cluster.
 //!
-//! [`ClusterClient`] is the real one. The trait is here so that everything above it (the two APIs,
-//! opt-outs, imports) can be tried against a cluster that answers, refuses and fails on demand.
+//! [`ClusterClient`] is the real implementation. The trait exists so that everything above it (the APIs, opt-outs and
+//! imports) can be tested against a fake cluster that responds, rejects and fails on demand.
 
 use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dnc_core::catalog::{Catalog, Change, Decision, Refusal};
+use dnc_core::catalog::{Catalog, CatalogRejection, Change, Decision};
 use dnc_core::command::{Attribution, ShardCommand, ShardReply};
 use dnc_core::feed;
 use dnc_core::ids::{RegistryId, ShardId, VersionId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::query::{ShardAnswer, ShardQuery};
+use dnc_core::query::{QueryResponse, ShardQuery};
 use dnc_core::verdict::CallScope;
-use dnc_meta_client::{CatalogCache, CatalogSnapshot, ProposeError, TimedOut, VoterChange};
+use dnc_meta_client::{CatalogCache, CatalogSnapshot, CatalogTimeoutError, ProposeError, VoterChange};
 use dnc_proto::internal::VotersResponse;
 use dnc_read::route::{CheckResults, ShardClient};
 use tokio::time::Instant;
 
 use crate::actor;
-use crate::{BarrierError, ClusterClient, NodeReplicas, NodeVersionStatus, NodeWarmed, QueryError, WriteError};
+use crate::{BarrierError, ClusterClient, NodeReplicas, NodeVersionStatus, NodeWarmResult, QueryError, WriteError};
 
 /// A new cluster reaches its feature level about 6 seconds after its shards are placed.
-const LEVEL_WAIT: Duration = Duration::from_secs(10);
+const LEVEL_WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A cluster to ask.
+/// The operations that a router performs on the shards and the meta group.
 #[tonic::async_trait]
 pub trait Cluster: Send + Sync + 'static {
-    /// Judges numbers for one asker by one view. Never fails: what cannot be known is UNKNOWN.
+    /// Evaluates numbers for one call scope against one view. Never fails: a number without a result is UNKNOWN.
     async fn check(
         &self,
         numbers: &[PhoneNumber],
-        asker: &CallScope,
+        scope: &CallScope,
         request_id: &str,
         deadline: Instant,
     ) -> CheckResults;
 
-    /// Writes a command to a shard's log, and repeats it as needed until the deadline.
+    /// Writes a command to a shard's log, with retries until the deadline.
     async fn write(&self, shard: ShardId, command: &ShardCommand, deadline: Instant) -> Result<ShardReply, WriteError>;
 
-    /// Asks the leader of a shard; the answer shows every write that was acknowledged before.
-    async fn query(&self, shard: ShardId, query: &ShardQuery, deadline: Instant) -> Result<ShardAnswer, QueryError>;
+    /// Queries a shard's leader. The response reflects every previously acknowledged write.
+    async fn query(&self, shard: ShardId, query: &ShardQuery, deadline: Instant) -> Result<QueryResponse, QueryError>;
 
-    /// How far a version is on each node of the shard map.
+    /// Returns the progress of a list version on each node in the shard map.
     async fn version_status(
         &self,
         registry: RegistryId,
@@ -51,63 +51,63 @@ pub trait Cluster: Send + Sync + 'static {
         deadline: Instant,
     ) -> Vec<NodeVersionStatus>;
 
-    /// How the replicas on each node of the catalog stand, as far as it has an address.
+    /// Returns the replica status of each node that has an address.
     async fn replicas(&self, deadline: Instant) -> Vec<NodeReplicas>;
 
-    /// Has each node of the shard map read what checks read into memory; of these shards, or all if there are none.
-    async fn warm(&self, shards: Vec<u32>, deadline: Instant) -> Vec<NodeWarmed>;
+    /// Makes each node in the shard map load the data for checks into memory. An empty `shards` means all shards.
+    async fn warm(&self, shards: Vec<u32>, deadline: Instant) -> Vec<NodeWarmResult>;
 
-    /// Makes sure that no check is judged by an older catalog from here on.
+    /// Ensures that no later check uses a catalog older than `revision`.
     async fn barrier(&self, revision: u64, deadline: Instant) -> Result<(), BarrierError>;
 
-    /// Proposes a change of the catalog.
-    async fn propose(&self, change: &Change, limit: Duration) -> Result<Decision, ProposeError>;
+    /// Proposes a catalog change to the meta group.
+    async fn propose(&self, change: &Change, timeout: Duration) -> Result<Decision, ProposeError>;
 
-    /// How the meta voters stand; or why none of them says so.
+    /// Returns the status of the meta voters, or an error message if none of them responds.
     async fn voters(&self) -> Result<VotersResponse, String>;
 
-    /// Has a meta voter come, go, or begin anew.
-    async fn change_voter(&self, voter: u64, change: VoterChange, limit: Duration) -> Result<Decision, ProposeError>;
+    /// Adds, removes or replaces a meta voter.
+    async fn change_voter(&self, voter: u64, change: VoterChange, timeout: Duration) -> Result<Decision, ProposeError>;
 
-    /// The catalog's cache.
+    /// The catalog cache.
     fn cache(&self) -> &CatalogCache;
 
-    /// The catalog as this router knows it.
-    fn known(&self) -> Arc<CatalogSnapshot> {
+    /// This router's current copy of the catalog.
+    fn snapshot(&self) -> Arc<CatalogSnapshot> {
         self.cache().get()
     }
 
-    /// Whether it is known what time it is: until then nothing is judged.
+    /// Whether the cluster time is known. Until it is, all checks return UNKNOWN.
     fn knows_time(&self) -> bool {
         true
     }
 }
 
-/// A cluster that many ask. It is one type, whatever is behind it, so that the code of those who ask is compiled once.
+/// A shared handle to a [`Cluster`]. It is a trait object, so that the code that uses it is compiled only once.
 #[derive(Clone)]
 pub struct SharedCluster(Arc<dyn Cluster>);
 
-/// Whether a router can answer: it knows the catalog, and the shards are placed.
-pub fn can_answer(catalog: &Catalog) -> bool {
-    catalog.founding.is_some() && catalog.shard_map.shards() > 0
+/// Whether a router can serve requests: it has the catalog, and the shards are assigned to nodes.
+pub fn can_serve(catalog: &Catalog) -> bool {
+    catalog.bootstrap.is_some() && catalog.shard_map.shards() > 0
 }
 
 // === impl SharedCluster ===
 
 impl SharedCluster {
-    /// Waits until this router's catalog is as `f` wants it.
+    /// Waits until this router's catalog satisfies `predicate`.
     pub async fn wait_for(
         &self,
-        limit: Duration,
-        f: impl Fn(&Catalog) -> bool + Send + Sync,
-    ) -> Result<Arc<CatalogSnapshot>, TimedOut> {
-        self.cache().wait_for(limit, f).await
+        timeout: Duration,
+        predicate: impl Fn(&Catalog) -> bool + Send + Sync,
+    ) -> Result<Arc<CatalogSnapshot>, CatalogTimeoutError> {
+        self.cache().wait_for(timeout, predicate).await
     }
 
     /// Whether the cluster is at feature level `level`. Waits briefly if the level is about to rise, as it is in a new cluster.
     pub async fn reaches_level(&self, level: u32) -> bool {
         let is_settled = |catalog: &Catalog| catalog.level >= level || catalog.next_level().is_none();
-        self.wait_for(LEVEL_WAIT, is_settled).await.is_ok_and(|known| known.catalog.level >= level)
+        self.wait_for(LEVEL_WAIT_TIMEOUT, is_settled).await.is_ok_and(|snapshot| snapshot.catalog.level >= level)
     }
 }
 
@@ -132,26 +132,26 @@ impl Cluster for ClusterClient {
     async fn check(
         &self,
         numbers: &[PhoneNumber],
-        asker: &CallScope,
+        scope: &CallScope,
         request_id: &str,
         deadline: Instant,
     ) -> CheckResults {
-        ShardClient::check(self, numbers, asker, request_id, deadline).await
+        ShardClient::check(self, numbers, scope, request_id, deadline).await
     }
 
     async fn write(&self, shard: ShardId, command: &ShardCommand, deadline: Instant) -> Result<ShardReply, WriteError> {
-        let known = self.known();
-        if command.is_recorded() && known.catalog.level >= feed::LEVEL {
-            let by = Attribution { actor: actor::current(), is_audited: known.catalog.audit.log.is_some() };
+        let snapshot = self.snapshot();
+        if command.is_recorded() && snapshot.catalog.level >= feed::LEVEL {
+            let by = Attribution { actor: actor::current(), is_audited: snapshot.catalog.audit.log.is_some() };
             let attributed = ShardCommand::Attributed { by, command: Box::new(command.clone()) };
-            let is_isolated = known.catalog.level >= dnc_core::release::TENANT_ISOLATION;
+            let is_isolated = snapshot.catalog.level >= dnc_core::release::TENANT_ISOLATION;
             let command = if is_isolated { ShardCommand::Level5(Box::new(attributed)) } else { attributed };
             return ClusterClient::write(self, shard, &command, deadline).await;
         }
         ClusterClient::write(self, shard, command, deadline).await
     }
 
-    async fn query(&self, shard: ShardId, query: &ShardQuery, deadline: Instant) -> Result<ShardAnswer, QueryError> {
+    async fn query(&self, shard: ShardId, query: &ShardQuery, deadline: Instant) -> Result<QueryResponse, QueryError> {
         ClusterClient::query(self, shard, query, deadline).await
     }
 
@@ -168,7 +168,7 @@ impl Cluster for ClusterClient {
         ClusterClient::replicas(self, deadline).await
     }
 
-    async fn warm(&self, shards: Vec<u32>, deadline: Instant) -> Vec<NodeWarmed> {
+    async fn warm(&self, shards: Vec<u32>, deadline: Instant) -> Vec<NodeWarmResult> {
         ClusterClient::warm(self, shards, deadline).await
     }
 
@@ -176,28 +176,29 @@ impl Cluster for ClusterClient {
         ClusterClient::barrier(self, revision, deadline).await
     }
 
-    async fn propose(&self, change: &Change, limit: Duration) -> Result<Decision, ProposeError> {
-        if self.known().catalog.founding.is_none() {
-            // Whoever takes it may belong to another cluster.
-            return Ok(Decision::Refused(Refusal::NotFounded));
+    async fn propose(&self, change: &Change, timeout: Duration) -> Result<Decision, ProposeError> {
+        if self.snapshot().catalog.bootstrap.is_none() {
+            // Without a cluster ID, a voter of another cluster could accept the proposal.
+            return Ok(Decision::Refused(CatalogRejection::NotBootstrapped));
         }
-        if let Some(looked) = self.looked.as_ref().filter(|_| change.prevents_restore()) {
-            let starting = |_| ProposeError::TimedOut { limit, last: "the router is still starting".into() };
-            tokio::time::timeout(limit, looked.cancelled()).await.map_err(starting)?;
+        if let Some(checked) = self.predecessor_checked.as_ref().filter(|_| change.prevents_restore()) {
+            let starting =
+                |_| ProposeError::TimedOut { limit: timeout, last_error: "the router is still starting".into() };
+            tokio::time::timeout(timeout, checked.cancelled()).await.map_err(starting)?;
         }
-        if change.is_recorded() && self.known().catalog.audit.log.is_some() {
+        if change.is_recorded() && self.snapshot().catalog.audit.log.is_some() {
             let audited = Change::Audited { by: actor::current(), change: Box::new(change.clone()) };
-            return self.meta().propose(&audited, limit).await;
+            return self.meta().propose(&audited, timeout).await;
         }
-        self.meta().propose(change, limit).await
+        self.meta().propose(change, timeout).await
     }
 
     async fn voters(&self) -> Result<VotersResponse, String> {
         self.meta().voters().await
     }
 
-    async fn change_voter(&self, voter: u64, change: VoterChange, limit: Duration) -> Result<Decision, ProposeError> {
-        self.meta().change_voter(voter, change, limit).await
+    async fn change_voter(&self, voter: u64, change: VoterChange, timeout: Duration) -> Result<Decision, ProposeError> {
+        self.meta().change_voter(voter, change, timeout).await
     }
 
     fn cache(&self) -> &CatalogCache {

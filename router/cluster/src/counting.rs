@@ -1,9 +1,9 @@
-//! Counts what was checked, and writes it to the shards every few seconds.
+//! Counts checks for reports, and flushes the counts to the shards every few seconds.
 //!
-//! What is counted waits here by day and tenant until it is written as one addition to the day's record. An addition has
-//! one request id for as long as it takes: it is repeated until it is confirmed, and what is counted meanwhile waits for
-//! the next one. So nothing is counted twice, and however long a shard is away there are two sums of each day and tenant
-//! at most. A router that is killed loses what it counted in the last few seconds, and nothing else.
+//! Counts accumulate by day and tenant until they are written as one increment of the day's record. An increment is
+//! retried with the same request ID until it is confirmed, and newer counts wait for the next one. So nothing is
+//! counted twice, and there are at most 2 sums for each day and tenant, however long a shard is unavailable. A router
+//! that is killed loses only the counts of its last few seconds.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,24 +20,21 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-use crate::cluster::{SharedCluster, can_answer};
+use crate::cluster::{SharedCluster, can_serve};
 use dnc_clock::today;
 
-/// How often it is written.
-const EVERY: Duration = Duration::from_secs(5);
-/// Time for one writing of all that there is.
-const LIMIT: Duration = Duration::from_secs(4);
-/// Threads that count seldom meet in one of these.
+const FLUSH_INTERVAL: Duration = Duration::from_secs(5);
+/// The time limit for flushing all pending counts.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(4);
+/// The counters are striped to reduce lock contention.
 const STRIPES: usize = 8;
-/// Additions that are written at a time.
-const AT_ONCE: usize = 8;
-/// Sums that wait at most: a week of all tenants that there can be. The oldest are given up first.
-const MAX_WAITING: usize = 7 * dnc_core::catalog::MAX_TENANTS;
+const MAX_CONCURRENT_WRITES: usize = 8;
+/// The most pending sums: one week for the maximum number of tenants. The oldest are dropped first.
+const MAX_PENDING: usize = 7 * dnc_core::catalog::MAX_TENANTS;
 
-/// Whose checks, and of which day.
 type Key = (Date, TenantId);
 
-/// Counts. Clones share it.
+/// A router's report counters. Clones share them.
 #[derive(Clone, Default)]
 pub struct CheckCounters {
     inner: Arc<Inner>,
@@ -46,56 +43,56 @@ pub struct CheckCounters {
 #[derive(Default)]
 struct Inner {
     stripes: [Mutex<BTreeMap<Key, Counts>>; STRIPES],
-    turn: AtomicUsize,
-    unwritten: tokio::sync::Mutex<Unwritten>,
+    next_stripe: AtomicUsize,
+    backlog: tokio::sync::Mutex<Backlog>,
 }
 
-/// What is counted and not confirmed yet.
+/// Counts that no shard has confirmed yet.
 #[derive(Default)]
-struct Unwritten {
-    /// Waits for an addition of its own.
-    waiting: BTreeMap<Key, Counts>,
-    /// Additions that were begun, with the ids of their requests.
-    begun: BTreeMap<Key, (RequestId, Counts)>,
+struct Backlog {
+    /// Counts that are not part of an increment yet.
+    pending: BTreeMap<Key, Counts>,
+    /// Increments that may have been sent, with their request IDs.
+    in_flight: BTreeMap<Key, (RequestId, Counts)>,
 }
 
 // === impl CheckCounters ===
 
 impl CheckCounters {
-    /// Adds what was counted of a tenant's requests just now.
+    /// Adds to a tenant's counts for today.
     pub fn add(&self, tenant: TenantId, counts: &Counts) {
         if counts.is_empty() {
             return;
         }
-        let turn = self.inner.turn.fetch_add(1, Ordering::Relaxed);
-        let mut stripe = self.inner.stripes[turn % STRIPES].lock();
+        let index = self.inner.next_stripe.fetch_add(1, Ordering::Relaxed);
+        let mut stripe = self.inner.stripes[index % STRIPES].lock();
         stripe.entry((today(), tenant)).or_default().add(counts);
     }
 
-    /// So many suppressions of a tenant were added and removed.
-    pub fn suppressions(&self, tenant: TenantId, added: u64, removed: u64) {
+    /// Counts a tenant's added and removed suppressions.
+    pub fn add_suppressions(&self, tenant: TenantId, added: u64, removed: u64) {
         let counts = Counts { suppressions_added: added, suppressions_removed: removed, ..Counts::default() };
         self.add(tenant, &counts);
     }
 
-    /// Writes every few seconds until `stop`. What is counted after that takes a last [`CheckCounters::write`].
+    /// Flushes every few seconds until `stop` is canceled. Later counts need a final [`CheckCounters::flush`].
     pub async fn run(self, cluster: SharedCluster, stop: CancellationToken) {
-        let writing = async {
+        let flush_loop = async {
             loop {
-                sleep(EVERY).await;
-                self.write(&cluster, Instant::now() + LIMIT).await;
+                sleep(FLUSH_INTERVAL).await;
+                self.flush(&cluster, Instant::now() + FLUSH_TIMEOUT).await;
             }
         };
-        let _: Option<()> = stop.run_until_cancelled(writing).await;
+        let _: Option<()> = stop.run_until_cancelled(flush_loop).await;
     }
 
-    /// Writes what there is; whether all of it is confirmed.
-    pub async fn write(&self, cluster: &SharedCluster, deadline: Instant) -> bool {
-        let Ok(mut unwritten) = tokio::time::timeout_at(deadline, self.inner.unwritten.lock()).await else {
+    /// Writes the pending counts. Returns whether all of them are confirmed.
+    pub async fn flush(&self, cluster: &SharedCluster, deadline: Instant) -> bool {
+        let Ok(mut backlog) = tokio::time::timeout_at(deadline, self.inner.backlog.lock()).await else {
             return false;
         };
         // The hour is set here, seconds after the checks, to keep it off their path.
-        let has_hours = cluster.known().catalog.level >= dnc_core::release::TENANT_ISOLATION;
+        let has_hours = cluster.snapshot().catalog.level >= dnc_core::release::TENANT_ISOLATION;
         for stripe in &self.inner.stripes {
             let counted = std::mem::take(&mut *stripe.lock());
             let now = jiff::tz::Offset::UTC.to_datetime(dnc_clock::timestamp());
@@ -103,18 +100,18 @@ impl CheckCounters {
                 if has_hours {
                     counts.set_hour(if key.0 < now.date() { 23 } else { now.hour() });
                 }
-                unwritten.waiting.entry(key).or_default().add(&counts);
+                backlog.pending.entry(key).or_default().add(&counts);
             }
         }
-        unwritten.bound();
-        let shards = cluster.known().catalog.shard_map.shards();
-        if !can_answer(&cluster.known().catalog) {
-            return unwritten.is_empty();
+        backlog.drop_excess();
+        let shards = cluster.snapshot().catalog.shard_map.shards();
+        if !can_serve(&cluster.snapshot().catalog) {
+            return backlog.is_empty();
         }
-        unwritten.begin();
-        let additions: Vec<(Key, ShardCommand)> =
-            unwritten.begun.iter().map(|(key, (request, counts))| (*key, command(*key, *request, counts))).collect();
-        let ended: Vec<Key> = futures::stream::iter(additions)
+        backlog.start_increments();
+        let increments: Vec<(Key, ShardCommand)> =
+            backlog.in_flight.iter().map(|(key, (request, counts))| (*key, command(*key, *request, counts))).collect();
+        let finished: Vec<Key> = futures::stream::iter(increments)
             .map(|(key, command)| async move {
                 let shard = shard_of(key.0, shards);
                 match cluster.write(shard, &command, deadline).await {
@@ -129,28 +126,28 @@ impl CheckCounters {
                     }
                 }
             })
-            .buffer_unordered(AT_ONCE)
+            .buffer_unordered(MAX_CONCURRENT_WRITES)
             .filter_map(async |key| key)
             .collect()
             .await;
-        for key in ended {
-            unwritten.begun.remove(&key);
+        for key in finished {
+            backlog.in_flight.remove(&key);
         }
-        unwritten.is_empty()
+        backlog.is_empty()
     }
 }
 
-// === impl Unwritten ===
+// === impl Backlog ===
 
-impl Unwritten {
+impl Backlog {
     fn is_empty(&self) -> bool {
-        self.waiting.is_empty() && self.begun.is_empty()
+        self.pending.is_empty() && self.in_flight.is_empty()
     }
 
-    /// Gives up the oldest of too many sums.
-    fn bound(&mut self) {
-        while self.waiting.len() > MAX_WAITING {
-            if let Some(((day, tenant), lost)) = self.waiting.pop_first() {
+    /// Drops the oldest sums beyond [`MAX_PENDING`].
+    fn drop_excess(&mut self) {
+        while self.pending.len() > MAX_PENDING {
+            if let Some(((day, tenant), lost)) = self.pending.pop_first() {
                 tracing::error!(
                     %day,
                     tenant = tenant.0,
@@ -162,22 +159,22 @@ impl Unwritten {
         }
     }
 
-    /// Begins an addition of each sum of which none is under way.
-    fn begin(&mut self) {
-        let free: Vec<Key> = self.waiting.keys().filter(|key| !self.begun.contains_key(key)).copied().collect();
-        for key in free {
-            if let Some(counts) = self.waiting.remove(&key) {
-                self.begun.insert(key, (RequestId(Uuid::now_v7().as_u128()), counts));
+    /// Starts an increment for each day and tenant that has none in flight.
+    fn start_increments(&mut self) {
+        let idle: Vec<Key> = self.pending.keys().filter(|key| !self.in_flight.contains_key(key)).copied().collect();
+        for key in idle {
+            if let Some(counts) = self.pending.remove(&key) {
+                self.in_flight.insert(key, (RequestId(Uuid::now_v7().as_u128()), counts));
             }
         }
     }
 }
 
-/// The shard that keeps the counters of a day.
+/// The shard that stores a day's counters.
 pub fn shard_of(day: Date, shards: u32) -> ShardId {
-    let number = day.since(date(1970, 1, 1)).map_or(0, |span| i64::from(span.get_days()));
-    let shard = number.rem_euclid(i64::from(shards.max(1)));
-    ShardId(u32::try_from(shard).expect("less than the shards there are"))
+    let epoch_day = day.since(date(1970, 1, 1)).map_or(0, |span| i64::from(span.get_days()));
+    let shard = epoch_day.rem_euclid(i64::from(shards.max(1)));
+    ShardId(u32::try_from(shard).expect("less than the shard count"))
 }
 
 fn command((day, tenant): Key, request: RequestId, counts: &Counts) -> ShardCommand {
@@ -187,7 +184,7 @@ fn command((day, tenant): Key, request: RequestId, counts: &Counts) -> ShardComm
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Fake, Written};
+    use crate::testing::{FakeCluster, WriteMode};
 
     fn checks(checks: u64) -> Counts {
         Counts { checks, requests: 1, ..Counts::default() }
@@ -197,12 +194,12 @@ mod tests {
         Instant::now() + Duration::from_secs(1)
     }
 
-    /// Checks counted of one tenant, over all that was written.
-    fn sum(fake: &Fake, tenant: TenantId) -> u64 {
-        fake.counted().iter().filter(|(whose, ..)| *whose == tenant).map(|(_, _, counts)| counts.checks).sum()
+    /// The total of a tenant's checks that were written.
+    fn sum(fake: &FakeCluster, tenant: TenantId) -> u64 {
+        fake.report_counts().iter().filter(|(owner, ..)| *owner == tenant).map(|(_, _, counts)| counts.checks).sum()
     }
 
-    fn requests(fake: &Fake) -> Vec<RequestId> {
+    fn request_ids(fake: &FakeCluster) -> Vec<RequestId> {
         let id = |(_, command)| match command {
             ShardCommand::Count { request, .. } => Some(request),
             _ => None,
@@ -211,86 +208,86 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_was_counted_by_many_is_written_once_for_each_tenant() {
-        let (fake, counting) = (Fake::founded(), CheckCounters::default());
+    async fn flush_writes_one_increment_per_tenant() {
+        let (fake, counters) = (FakeCluster::bootstrapped(), CheckCounters::default());
         for _ in 0..100 {
-            counting.add(TenantId(1), &checks(2));
-            counting.add(TenantId(2), &checks(1));
+            counters.add(TenantId(1), &checks(2));
+            counters.add(TenantId(2), &checks(1));
         }
-        assert!(counting.write(&fake.shared(), soon()).await);
+        assert!(counters.flush(&fake.shared(), soon()).await);
         assert_eq!((sum(&fake, TenantId(1)), sum(&fake, TenantId(2))), (200, 100));
         assert_eq!(fake.written().len(), 2);
         let shard = shard_of(today(), crate::testing::SHARDS);
-        assert!(fake.written().iter().all(|(at, _)| *at == shard));
-        // Nothing new, nothing to write.
-        assert!(counting.write(&fake.shared(), soon()).await);
+        assert!(fake.written().iter().all(|(target, _)| *target == shard));
+        // Without new counts, nothing is written.
+        assert!(counters.flush(&fake.shared(), soon()).await);
         assert_eq!(fake.written().len(), 2);
     }
 
     #[tokio::test]
-    async fn an_addition_whose_answer_is_lost_is_repeated_under_its_id_and_counts_once() {
-        let (fake, counting) = (Fake::founded(), CheckCounters::default());
-        counting.add(TenantId(1), &checks(3));
+    async fn lost_response_is_retried_with_same_id_and_counted_once() {
+        let (fake, counters) = (FakeCluster::bootstrapped(), CheckCounters::default());
+        counters.add(TenantId(1), &checks(3));
         fake.lose_writes(2);
-        assert!(!counting.write(&fake.shared(), soon()).await);
-        // What is counted meanwhile does not get into an addition that may have been done.
-        counting.add(TenantId(1), &checks(4));
-        assert!(!counting.write(&fake.shared(), soon()).await);
+        assert!(!counters.flush(&fake.shared(), soon()).await);
+        // New counts must not join an increment that may have been applied.
+        counters.add(TenantId(1), &checks(4));
+        assert!(!counters.flush(&fake.shared(), soon()).await);
         assert_eq!(sum(&fake, TenantId(1)), 3);
-        counting.add(TenantId(1), &checks(5));
-        assert!(!counting.write(&fake.shared(), soon()).await);
-        assert!(counting.write(&fake.shared(), soon()).await);
+        counters.add(TenantId(1), &checks(5));
+        assert!(!counters.flush(&fake.shared(), soon()).await);
+        assert!(counters.flush(&fake.shared(), soon()).await);
         assert_eq!(sum(&fake, TenantId(1)), 12);
-        let ids = requests(&fake);
+        let ids = request_ids(&fake);
         assert_eq!(ids.len(), 4);
         assert!(ids[0] == ids[1] && ids[1] == ids[2] && ids[2] != ids[3]);
     }
 
     #[tokio::test]
-    async fn while_the_shards_are_away_what_waits_is_one_sum() {
-        let (fake, counting) = (Fake::founded(), CheckCounters::default());
-        fake.answer_writes(Written::Fail);
+    async fn counts_merge_while_shards_are_unavailable() {
+        let (fake, counters) = (FakeCluster::bootstrapped(), CheckCounters::default());
+        fake.set_write_mode(WriteMode::Fail);
         for _ in 0..50 {
-            counting.add(TenantId(1), &checks(1));
-            assert!(!counting.write(&fake.shared(), soon()).await);
+            counters.add(TenantId(1), &checks(1));
+            assert!(!counters.flush(&fake.shared(), soon()).await);
         }
-        fake.answer_writes(Written::Well);
-        while !counting.write(&fake.shared(), soon()).await {}
+        fake.set_write_mode(WriteMode::Normal);
+        while !counters.flush(&fake.shared(), soon()).await {}
         assert_eq!(sum(&fake, TenantId(1)), 50);
-        assert_eq!(requests(&fake).len(), 2);
+        assert_eq!(request_ids(&fake).len(), 2);
     }
 
     #[tokio::test]
-    async fn a_router_that_knows_no_cluster_yet_keeps_what_it_counted() {
-        let counting = CheckCounters::default();
-        counting.add(TenantId(1), &checks(1));
-        assert!(!counting.write(&Fake::empty().shared(), soon()).await);
-        let fake = Fake::founded();
-        assert!(counting.write(&fake.shared(), soon()).await);
+    async fn counts_are_kept_until_the_catalog_is_loaded() {
+        let counters = CheckCounters::default();
+        counters.add(TenantId(1), &checks(1));
+        assert!(!counters.flush(&FakeCluster::empty().shared(), soon()).await);
+        let fake = FakeCluster::bootstrapped();
+        assert!(counters.flush(&fake.shared(), soon()).await);
         assert_eq!(sum(&fake, TenantId(1)), 1);
     }
 
     #[tokio::test]
-    async fn suppressions_are_counted_beside_the_checks() {
-        let (fake, counting) = (Fake::founded(), CheckCounters::default());
-        counting.suppressions(TenantId(1), 3, 0);
-        counting.suppressions(TenantId(1), 0, 2);
-        counting.suppressions(TenantId(1), 0, 0);
-        assert!(counting.write(&fake.shared(), soon()).await);
-        let counted = fake.counted();
+    async fn counts_added_and_removed_suppressions() {
+        let (fake, counters) = (FakeCluster::bootstrapped(), CheckCounters::default());
+        counters.add_suppressions(TenantId(1), 3, 0);
+        counters.add_suppressions(TenantId(1), 0, 2);
+        counters.add_suppressions(TenantId(1), 0, 0);
+        assert!(counters.flush(&fake.shared(), soon()).await);
+        let counted = fake.report_counts();
         assert_eq!((counted[0].2.suppressions_added, counted[0].2.suppressions_removed), (3, 2));
     }
 
     #[test]
-    fn too_many_sums_lose_the_oldest() {
-        let mut unwritten = Unwritten::default();
+    fn full_backlog_drops_the_oldest_day() {
+        let mut backlog = Backlog::default();
         let day = |day| jiff::civil::date(2026, 11, day);
-        unwritten.waiting.insert((day(1), TenantId(0)), checks(1));
-        for tenant in 0..u32::try_from(MAX_WAITING).expect("small") {
-            unwritten.waiting.insert((day(2), TenantId(tenant)), checks(1));
+        backlog.pending.insert((day(1), TenantId(0)), checks(1));
+        for tenant in 0..u32::try_from(MAX_PENDING).expect("fits in u32") {
+            backlog.pending.insert((day(2), TenantId(tenant)), checks(1));
         }
-        unwritten.bound();
-        assert_eq!(unwritten.waiting.len(), MAX_WAITING);
-        assert!(unwritten.waiting.keys().all(|(of, _)| *of == day(2)));
+        backlog.drop_excess();
+        assert_eq!(backlog.pending.len(), MAX_PENDING);
+        assert!(backlog.pending.keys().all(|(date, _)| *date == day(2)));
     }
 }

@@ -18,10 +18,10 @@ pub struct Lease {
     expires: Option<Instant>,
 }
 
-/// What a stored lease means for this router.
+/// The state of a stored lease, from this router's point of view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Status {
-    /// It names this router.
+    /// This router is the holder.
     Own,
     /// It was released, or its holder has stopped renewing it.
     Free,
@@ -44,7 +44,7 @@ impl Lease {
         Self { id: rand::random(), duration, expires: None }
     }
 
-    /// What this router stores as the holder.
+    /// The ID that this router stores as the holder.
     pub fn id(&self) -> u64 {
         self.id
     }
@@ -62,12 +62,12 @@ impl Lease {
     pub async fn acquire<E>(&mut self, write: impl Future<Output = Result<(), E>>) -> Result<(), E> {
         let sent = Instant::now();
         write.await?;
-        // Counted from before the write, and 1/6 short, so that the holder stops before another router starts.
+        // Measured from before the write and shortened by 1/6, so that the holder stops before another router starts.
         self.expires = Some(sent + self.duration - self.duration / 6);
         Ok(())
     }
 
-    /// Extends the lease with such a write, which is abandoned when the lease runs out.
+    /// Extends the lease with a write as in [`Self::acquire`]. The write is abandoned when the lease expires.
     pub async fn renew<E>(&mut self, write: impl Future<Output = Result<(), E>>) -> Result<(), RenewError<E>> {
         let expires = self.expires.filter(|expires| Instant::now() < *expires).ok_or(RenewError::Expired)?;
         timeout_at(expires, self.acquire(write)).await.map_err(|_| RenewError::Expired)?.map_err(RenewError::Write)
@@ -94,7 +94,7 @@ pub struct Sighting {
 }
 
 impl VersionWatch {
-    /// Records the current version, and returns how long it has been current at least.
+    /// Records the current version, and returns a lower bound on its age.
     pub fn observe(&self, version: u64) -> Duration {
         let mut last = self.0.lock();
         last.take_if(|last| last.version != version);
@@ -122,8 +122,8 @@ mod tests {
 
     const DURATION: Duration = Duration::from_secs(12);
 
-    async fn write(takes: Duration) -> Result<(), ()> {
-        sleep(takes).await;
+    async fn write(duration: Duration) -> Result<(), ()> {
+        sleep(duration).await;
         Ok(())
     }
 

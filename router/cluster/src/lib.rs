@@ -1,15 +1,16 @@
-//! The cluster as a router's services see it: the [`Cluster`] trait, and its implementation over the network, [`ClusterClient`].
+//! The cluster as a router's services see it: the [`Cluster`] trait, and its implementation over the network,
+//! [`ClusterClient`].
 //!
-//! Checks are delegated to `dnc_read`. Everything else is here: writes, queries, barriers and node status (`client`), catalog changes
-//! ([`decide`]), the identity recorded with a change ([`actor`]), shared values ([`cells`]), leases ([`lease`]),
-//! report counters ([`counting`]), and the tenants' shares of a router's limits ([`shares`]).
+//! Checks are delegated to `dnc_read`. Everything else is here: writes, queries, barriers and node status (`client`),
+//! catalog changes ([`commit`]), the identity recorded with a change ([`actor`]), shared values ([`cells`]), leases
+//! ([`lease`]), report counters ([`counting`]), and the tenants' shares of a router's limits ([`shares`]).
 
 pub mod actor;
 pub mod cells;
 mod client;
 mod cluster;
+pub mod commit;
 pub mod counting;
-pub mod decide;
 pub mod lease;
 pub mod predecessor;
 pub mod shares;
@@ -18,6 +19,6 @@ pub mod telemetry;
 pub mod testing;
 
 pub use self::client::{
-    BarrierError, ClusterClient, NodeReplicas, NodeVersionStatus, NodeWarmed, QueryError, WriteError, node_clocks,
+    BarrierError, ClusterClient, NodeReplicas, NodeVersionStatus, NodeWarmResult, QueryError, WriteError, node_clocks,
 };
-pub use self::cluster::{Cluster, SharedCluster, can_answer};
+pub use self::cluster::{Cluster, SharedCluster, can_serve};

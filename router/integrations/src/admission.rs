@@ -1,22 +1,22 @@
-//! How the adapters enter the pipeline: the permission and weight of each kind of request.
+//! Admission control for the adapters: the permission and weight of each kind of request, and waiting for capacity.
 
 use std::time::Duration;
 
-use dnc_core::failure::{Kind, MAX_ID_BYTES};
+use dnc_core::failure::{FailureKind, MAX_ID_BYTES};
 use dnc_pipeline::{Api, Peer, RequestHead, Ticket};
 use dnc_proto::endpoint::{Access, Endpoint, NO_HANDLER, Permission, Reach, Weight};
 use tokio::time::Instant;
 
 use crate::Integrations;
-use crate::refusal::Refusal;
+use crate::error::AdapterError;
 
-/// The time for a request to arrive, and for a response to be taken.
-pub const TRANSFER_LIMIT: Duration = Duration::from_secs(20);
-const MIN_PAUSE: Duration = Duration::from_millis(10);
+/// Timeout for receiving a request, and for the client to read a response.
+pub const TRANSFER_TIMEOUT: Duration = Duration::from_secs(20);
+const MIN_RETRY_DELAY: Duration = Duration::from_millis(10);
 
 /// Checks.
 pub const CHECK: Endpoint = for_tenant(Permission::Check, Weight::Check);
-/// What needs a dialer's key but does not count as a check: a login, a buffer, a look at opt-outs.
+/// Operations that need a dialer's key but do not count as checks: logging in, buffering input and reading opt-outs.
 pub const LOGIN: Endpoint = Endpoint { while_suspended: true, ..for_tenant(Permission::Check, Weight::Light) };
 /// A few opt-outs.
 pub const OPT_OUT: Endpoint = LOGIN;
@@ -33,7 +33,7 @@ const fn for_tenant(permission: Permission, weight: Weight) -> Endpoint {
     Endpoint { access: Access::Guarded(permission, Reach::Tenant), weight, takes_tenant: true, ..NO_HANDLER }
 }
 
-/// Who sends a request.
+/// The sender of a request, with its credentials.
 #[derive(Clone, Copy)]
 pub struct Client<'a> {
     pub api: Api,
@@ -43,27 +43,32 @@ pub struct Client<'a> {
     pub request_id: &'a str,
 }
 
-/// The memory of a request that is still arriving.
+/// A memory reservation for a request that is still arriving.
 #[derive(Default)]
 pub struct MemoryLease(Option<Ticket>);
 
 impl Integrations {
-    /// Admits a check for a call that is waiting.
-    pub(crate) fn admit_call(&self, client: Client<'_>) -> Result<Ticket, Refusal> {
-        self.issue(client, &CHECK, Some(Duration::from_millis(self.settings().options.timeout_ms)))
+    /// Admits a check for a phone call in progress, with the `timeout_ms` deadline.
+    pub(crate) fn admit_call(&self, client: Client<'_>) -> Result<Ticket, AdapterError> {
+        self.issue_ticket(client, &CHECK, Some(Duration::from_millis(self.settings().options.timeout_ms)))
     }
 
     /// Admits any other request.
-    pub(crate) fn admit(&self, client: Client<'_>, endpoint: &Endpoint) -> Result<Ticket, Refusal> {
-        self.issue(client, endpoint, None)
+    pub(crate) fn admit(&self, client: Client<'_>, endpoint: &Endpoint) -> Result<Ticket, AdapterError> {
+        self.issue_ticket(client, endpoint, None)
     }
 
-    /// The same, but waits for capacity. VICIdial does not retry a scrub or an opt-out.
-    pub(crate) async fn admit_patiently(&self, client: Client<'_>, endpoint: &Endpoint) -> Result<Ticket, Refusal> {
-        patiently(|| std::future::ready(self.admit(client, endpoint))).await
+    /// Like `admit`, but waits for capacity, because VICIdial does not retry a scrub or an opt-out.
+    pub(crate) async fn admit_or_wait(&self, client: Client<'_>, endpoint: &Endpoint) -> Result<Ticket, AdapterError> {
+        retry_throttled(|| std::future::ready(self.admit(client, endpoint))).await
     }
 
-    fn issue(&self, client: Client<'_>, endpoint: &Endpoint, timeout: Option<Duration>) -> Result<Ticket, Refusal> {
+    fn issue_ticket(
+        &self,
+        client: Client<'_>,
+        endpoint: &Endpoint,
+        timeout: Option<Duration>,
+    ) -> Result<Ticket, AdapterError> {
         let Client { api, peer, credential, tenant, request_id } = client;
         let head = RequestHead { api, endpoint: Some(endpoint), peer, credential, tenant, request_id, timeout };
         Ok(self.services().pipeline.admit(head)?)
@@ -71,19 +76,19 @@ impl Integrations {
 }
 
 impl MemoryLease {
-    /// Reserves memory for this many bytes of input, their parsed form and the response. Waits if there is none.
-    pub async fn cover(
+    /// Reserves memory for `input_bytes` of input, its parsed form and the response. Waits if none is available.
+    pub async fn reserve(
         &mut self,
         integrations: &Integrations,
         client: Client<'_>,
         endpoint: &Endpoint,
         input_bytes: usize,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), AdapterError> {
         let ticket = match self.0.take() {
             Some(ticket) => ticket,
-            None => integrations.admit_patiently(client, endpoint).await?,
+            None => integrations.admit_or_wait(client, endpoint).await?,
         };
-        reserve_patiently(self.0.insert(ticket), 4 * input_bytes).await
+        reserve_or_wait(self.0.insert(ticket), 4 * input_bytes).await
     }
 
     pub fn is_held(&self) -> bool {
@@ -91,31 +96,31 @@ impl MemoryLease {
     }
 }
 
-/// Reserves memory, and waits if there is none.
-pub async fn reserve_patiently(ticket: &Ticket, bytes: usize) -> Result<(), Refusal> {
-    patiently(|| std::future::ready(ticket.reserve_memory(bytes).map_err(Refusal::from))).await
+/// Reserves memory, and waits if none is available.
+pub async fn reserve_or_wait(ticket: &Ticket, bytes: usize) -> Result<(), AdapterError> {
+    retry_throttled(|| std::future::ready(ticket.reserve_memory(bytes).map_err(AdapterError::from))).await
 }
 
-/// Retries while a limit is reached, for [`TRANSFER_LIMIT`] at most.
-pub async fn patiently<T, F>(mut attempt: impl FnMut() -> F) -> Result<T, Refusal>
+/// Retries `attempt` while it is throttled, for up to [`TRANSFER_TIMEOUT`].
+pub async fn retry_throttled<T, F>(mut attempt: impl FnMut() -> F) -> Result<T, AdapterError>
 where
-    F: Future<Output = Result<T, Refusal>>,
+    F: Future<Output = Result<T, AdapterError>>,
 {
-    let deadline = Instant::now() + TRANSFER_LIMIT;
+    let deadline = Instant::now() + TRANSFER_TIMEOUT;
     loop {
-        let refusal = match attempt().await {
-            Err(refusal) if refusal.kind == Kind::Exhausted => refusal,
+        let error = match attempt().await {
+            Err(error) if error.kind == FailureKind::Exhausted => error,
             result => return result,
         };
-        let retry_at = Instant::now() + refusal.retry_after.unwrap_or_default().max(MIN_PAUSE);
+        let retry_at = Instant::now() + error.retry_after.unwrap_or_default().max(MIN_RETRY_DELAY);
         if retry_at > deadline {
-            return Err(refusal);
+            return Err(error);
         }
         tokio::time::sleep_until(retry_at).await;
     }
 }
 
-/// The part of an ID that fits in a record. A long one is no reason to block a call or to lose an opt-out.
-pub fn shortened(id: &str) -> String {
+/// Truncates an ID to the maximum stored length. An overlong ID must not block a call or lose an opt-out.
+pub fn truncate_id(id: &str) -> String {
     id[..id.floor_char_boundary(MAX_ID_BYTES)].to_owned()
 }

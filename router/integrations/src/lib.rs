@@ -1,24 +1,25 @@
 //! Adapters for the dialers, switches and proxies that call centers already have.
 //!
-//! | module | speaks | anything but CLEAR is |
+//! | module | protocol | response for anything but CLEAR |
 //! | --- | --- | --- |
 //! | `http/scrub`, `http/pdnc`, `http/dispo` | DNCScrub and VICIdial | status 200 with a blocking code |
-//! | `http/switch` | one word, for a dial plan | another word |
+//! | `http/switch` | a one-word response, for dial plans | a word other than `CLEAR` |
 //! | `http/authz` | Envoy's `ext_authz`, nginx's `auth_request` | 403 |
 //! | `sip` | a stateless redirect server | 603 |
 //! | `resp` | the Redis protocol | 1 |
 //!
-//! Those systems fail open on errors, so a check never ends in one: it ends in the system's own "no". Writes are the opposite, and
-//! get an error unless they are durable. Every request goes through `dnc_pipeline`, with its keys, limits, policies and audit records.
+//! Those systems fail open on errors, so a failed check returns the protocol's "do not call" response instead of an
+//! error. Writes, in contrast, return an error unless they are durable. Every request goes through `dnc_pipeline` for
+//! API keys, limits, policies and audit records.
 //!
 //! Start at [`Integrations::new`]. The parsers are in `dnc_wire`.
 
 mod admission;
+mod error;
 mod http;
 mod listeners;
 mod opt_outs;
 mod options;
-mod refusal;
 mod resp;
 mod sip;
 #[cfg(test)]
@@ -32,14 +33,14 @@ use dnc_pipeline::{Api, Pipeline};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use self::error::FailureLog;
 pub use self::http::{HttpPort, Route};
 pub use self::listeners::{Listener, Listeners, SipSockets, Sockets};
 pub use self::options::{IntegrationOptions, RespOptions, SipOptions};
-use self::refusal::FailureLog;
 pub use self::resp::RespServer;
-pub use self::sip::{BadSipSettings, SipServer};
+pub use self::sip::{SipServer, SipSettingsError};
 
-/// What all adapters of a router share. It is one pointer.
+/// State shared by all of a router's adapters. Cheap to clone.
 #[derive(Clone)]
 pub struct Integrations(Arc<Shared>);
 
@@ -59,15 +60,15 @@ pub struct Services {
 
 /// The router's settings that the adapters use.
 pub struct Settings {
-    /// The table `integrations`.
+    /// The `integrations` section.
     pub options: IntegrationOptions,
-    /// The table `resp`.
+    /// The `resp` section.
     pub resp: RespOptions,
-    /// The listeners that are on.
+    /// The enabled listeners.
     pub listeners: Listeners,
     /// Whether clients need an API key.
     pub needs_key: bool,
-    /// The most numbers in one packed check.
+    /// Maximum phone numbers in one packed check.
     pub max_packed: usize,
 }
 
@@ -78,13 +79,13 @@ struct Shared {
 }
 
 impl Integrations {
-    /// The adapters of one router. [`RespServer`], [`SipServer`] and [`Integrations::respond`] serve them.
+    /// Creates the adapters of one router. [`RespServer`], [`SipServer`] and [`Integrations::respond`] serve them.
     pub fn new(services: Services, settings: Settings) -> Self {
         let Listeners { http, resp, sip, sip_tls } = &settings.listeners;
         let has_http = http.is_some() || settings.options.on_rest_port;
         let apis = [Api::DncScrub, Api::Vicidial, Api::Switch, Api::Authz].map(|api| (api, has_http));
         let apis = apis.into_iter().chain([(Api::Resp, resp.is_some()), (Api::Sip, sip.or(*sip_tls).is_some())]);
-        for (api, _) in apis.filter(|(_, is_on)| *is_on) {
+        for (api, _) in apis.filter(|(_, is_enabled)| *is_enabled) {
             FailureLog::initialize(api);
             if api != Api::Vicidial {
                 dnc_pipeline::telemetry::initialize_api(api);

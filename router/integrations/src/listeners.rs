@@ -13,11 +13,11 @@ use tokio::task::JoinSet;
 
 use crate::Integrations;
 
-/// The pause after a failed accept, such as for lack of file descriptors.
-const PAUSE: Duration = Duration::from_millis(50);
+/// The delay after a failed accept, such as when file descriptors run out.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// Idle connections stay open, because a switch may let a call through while it reconnects. Probes find the dead ones.
 const KEEPALIVE: Duration = Duration::from_secs(60);
-/// The attempts to find a port that is free for both UDP and TCP.
+/// How many times to try for an ephemeral port that is free for both UDP and TCP.
 const BIND_ATTEMPTS: usize = 16;
 
 /// The bound sockets. Each is nonblocking, and absent unless it is configured.
@@ -40,7 +40,7 @@ pub struct SipSockets {
     pub(crate) tcp: TcpListener,
 }
 
-/// The listeners that are on.
+/// The enabled listeners.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct Listeners {
     /// The HTTP integrations' own port.
@@ -65,12 +65,12 @@ pub struct Listener {
 impl Sockets {
     /// The addresses, given whether the HTTP and Redis listeners use TLS.
     pub fn listeners(&self, http_tls: bool, resp_tls: bool) -> Listeners {
-        let of = |socket: Option<&TcpListener>, tls| Some(Listener { address: socket?.local_addr().ok()?, tls });
+        let describe = |socket: Option<&TcpListener>, tls| Some(Listener { address: socket?.local_addr().ok()?, tls });
         Listeners {
-            http: of(self.http.as_ref(), http_tls),
-            resp: of(self.resp.as_ref(), resp_tls),
-            sip: of(self.sip.as_ref().map(|sip| &sip.tcp), false),
-            sip_tls: of(self.sip_tls.as_ref(), true),
+            http: describe(self.http.as_ref(), http_tls),
+            resp: describe(self.resp.as_ref(), resp_tls),
+            sip: describe(self.sip.as_ref().map(|sip| &sip.tcp), false),
+            sip_tls: describe(self.sip_tls.as_ref(), true),
         }
     }
 }
@@ -91,11 +91,12 @@ impl SipSockets {
 }
 
 impl Integrations {
-    /// Serves each allowed connection within the router's connection limit. At shutdown, waits for them to end.
+    /// Accepts and serves connections from allowed sources, within the router's connection limit. At shutdown, waits
+    /// for them to close.
     pub(crate) async fn accept<F>(
         &self,
         listener: TcpListener,
-        allows: impl Fn(SocketAddr) -> bool,
+        is_allowed: impl Fn(SocketAddr) -> bool,
         serve: impl Fn(TcpStream, SocketAddr, Arc<Peer>) -> F,
     ) -> io::Result<()>
     where
@@ -112,15 +113,16 @@ impl Integrations {
                 Ok(accepted) => accepted,
                 Err(error) => {
                     tracing::debug!(%error, "failed to accept a connection");
-                    tokio::time::sleep(PAUSE).await;
+                    tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
                     continue;
                 }
             };
-            let Some(slot) = allows(source).then(|| self.services().pipeline.admit_connection(Some(source))).flatten()
+            let Some(slot) =
+                is_allowed(source).then(|| self.services().pipeline.admit_connection(Some(source))).flatten()
             else {
                 continue;
             };
-            // The connection works without either.
+            // Best effort: the connection works without these socket options.
             let _ = socket.set_nodelay(true);
             let _ = SockRef::from(&socket).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE));
             let serving = serve(socket, source, Arc::clone(&slot.peer));

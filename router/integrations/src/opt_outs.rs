@@ -1,18 +1,20 @@
-//! Opt-outs from dialers. Each is the consumer's own, permanent, and for all of the tenant's calls.
+//! Stores opt-outs from dialers. Each is recorded as the consumer's own request, is permanent, and applies to all of
+//! the tenant's calls.
 //!
-//! Dialers repeat them freely, and some push their whole list every night. A shard keeps only 64 entries for a number, so a repeat is
-//! stored a few times as evidence. After that, the entry that is already durable acknowledges it.
+//! Dialers often resend opt-outs, and some push their whole list every night. A shard keeps only 64 entries per number,
+//! so a duplicate is stored only a few times, as evidence. Further duplicates are acknowledged without a write, because
+//! an equivalent entry is already durable.
 
 use std::collections::HashMap;
 use std::time::Duration;
 
-use dnc_core::command::ShardRefusal;
-use dnc_core::failure::Kind;
+use dnc_core::command::ShardRejection;
+use dnc_core::failure::FailureKind;
 use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
-use dnc_core::verdict::{CallScope, Judgement, Reason, Verdict};
-use dnc_optouts::suppress::bulk::MAX_BULK;
-use dnc_optouts::suppress::{self, Addition, Bulk, Error, Outcome, Question};
+use dnc_core::verdict::{CallScope, Evaluation, Reason, Verdict};
+use dnc_optouts::suppress::bulk::MAX_BULK_ITEMS;
+use dnc_optouts::suppress::{self, Addition, Bulk, Error, Outcome, SearchRequest};
 use dnc_pipeline::{Rejection, Ticket};
 use dnc_proto::v1;
 use futures::{FutureExt, StreamExt, stream};
@@ -20,26 +22,28 @@ use tokio::time::Instant;
 
 use crate::Integrations;
 use crate::admission::{BULK_OPT_OUT, Client, OPT_OUT};
-use crate::refusal::Refusal;
+use crate::error::AdapterError;
 
-/// The most numbers in one request of a key that only has `dnc:check`.
-const MAX_WITHOUT_WRITE: usize = 100;
-/// The most entries that repeats create for a number, and the least time between them.
-const MAX_REPEATS: usize = 4;
-const REPEAT_AFTER_MS: u64 = 24 * 3_600 * 1_000;
-/// Numbers that are looked up or written concurrently.
+/// A request with more numbers than this is a bulk write, which a key with only `dnc:check` cannot make.
+const BULK_THRESHOLD: usize = 100;
+/// Maximum equivalent entries stored for a number. They are at least `DUPLICATE_INTERVAL_MS` apart.
+const MAX_DUPLICATES: usize = 4;
+const DUPLICATE_INTERVAL_MS: u64 = 24 * 3_600 * 1_000;
+/// How many numbers are looked up or written concurrently.
 pub const CONCURRENCY: usize = 32;
-/// The time for finding a number's entries, and for a whole request.
-const SEARCH_LIMIT: Duration = Duration::from_secs(1);
-pub const REQUEST_LIMIT: Duration = Duration::from_secs(60);
+/// Timeout for looking up a number's existing entries.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(1);
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Integrations {
-    /// Admits a request to add this many opt-outs.
-    pub(crate) async fn admit_opt_outs(&self, client: Client<'_>, count: usize) -> Result<Ticket, Refusal> {
-        if count > MAX_BULK {
-            return Err(Refusal::invalid(format!("a request can add at most {MAX_BULK} numbers; none were added")));
+    /// Admits a request to add `count` opt-outs.
+    pub(crate) async fn admit_opt_outs(&self, client: Client<'_>, count: usize) -> Result<Ticket, AdapterError> {
+        if count > MAX_BULK_ITEMS {
+            return Err(AdapterError::invalid(format!(
+                "a request can add at most {MAX_BULK_ITEMS} numbers; none were added"
+            )));
         }
-        self.admit_patiently(client, if count > MAX_WITHOUT_WRITE { &BULK_OPT_OUT } else { &OPT_OUT }).await
+        self.admit_or_wait(client, if count > BULK_THRESHOLD { &BULK_OPT_OUT } else { &OPT_OUT }).await
     }
 
     /// Stores opt-outs with these details, and returns how many of the numbers had none. Fails unless all are durable.
@@ -48,30 +52,36 @@ impl Integrations {
         ticket: Ticket,
         mut numbers: Vec<PhoneNumber>,
         details: Addition,
-    ) -> Result<usize, Refusal> {
+    ) -> Result<usize, AdapterError> {
         let (this, tenant) = (self.clone(), ticket.tenant().map_err(Rejection::from)?);
         numbers.sort_unstable();
         numbers.dedup();
-        // A task of its own, because a dialer may hang up without waiting for the response.
+        // Spawn a task, so that the writes finish even if the dialer disconnects without waiting for the response.
         let task = tokio::spawn(async move {
-            tokio::time::timeout(REQUEST_LIMIT, ticket.run(this.add_all(tenant, numbers, &details))).await
+            tokio::time::timeout(REQUEST_TIMEOUT, ticket.run(this.add_all(tenant, numbers, &details))).await
         });
         match task.await {
             // These protocols have no request ID to retry with.
-            Err(_) | Ok(Err(_) | Ok(Ok(Err(Error::Unknown { .. })))) => {
-                Err(Refusal::new(Kind::Unavailable, "not all opt-outs were confirmed in time; it is safe to retry"))
-            }
+            Err(_) | Ok(Err(_) | Ok(Ok(Err(Error::OutcomeUnknown { .. })))) => Err(AdapterError::new(
+                FailureKind::Unavailable,
+                "not all opt-outs were confirmed in time; it is safe to retry",
+            )),
             Ok(Ok(added)) => Ok(added??),
         }
     }
 
     /// The tenant's active opt-outs for a number.
-    pub(crate) async fn entries(&self, tenant: TenantId, number: PhoneNumber) -> Result<Vec<v1::Suppression>, Error> {
-        let question = Question { number: number.to_string(), ..Question::default() };
-        Ok(self.services().suppressions.within(SEARCH_LIMIT).search(tenant, &question).await?.suppressions)
+    pub(crate) async fn active_opt_outs(
+        &self,
+        tenant: TenantId,
+        number: PhoneNumber,
+    ) -> Result<Vec<v1::Suppression>, Error> {
+        let query = SearchRequest { number: number.to_string(), ..SearchRequest::default() };
+        Ok(self.services().suppressions.with_timeout(SEARCH_TIMEOUT).search(tenant, &query).await?.suppressions)
     }
 
-    /// Returns how many are new. A few opt-outs are written singly, so that they do not wait behind an import.
+    /// Returns how many opt-outs are new. Small requests are written individually, so that they do not queue behind an
+    /// import.
     async fn add_all(
         &self,
         tenant: TenantId,
@@ -79,56 +89,59 @@ impl Integrations {
         details: &Addition,
     ) -> Result<usize, Error> {
         let mut added = 0;
-        if numbers.len() > MAX_WITHOUT_WRITE {
+        if numbers.len() > BULK_THRESHOLD {
             let stored = self.add_in_bulk(tenant, &numbers, details).await;
             added = stored.values().filter(|is_new| **is_new).count();
             numbers.retain(|number| !stored.contains_key(number));
         }
         // One unavailable shard does not keep the other numbers from being stored.
-        let writes = stream::iter(numbers).map(|number| self.add(tenant, number, details));
+        let writes = stream::iter(numbers).map(|number| self.add_one(tenant, number, details));
         let results: Vec<_> = writes.buffer_unordered(CONCURRENCY).collect().await;
         results.into_iter().try_fold(added, |added, is_new| Ok(added + usize::from(is_new?)))
     }
 
-    /// Returns the numbers that are durable, and whether each is new. A single write of any other one finds out why it failed.
+    /// Returns the numbers whose opt-outs are durable, and whether each is new. The caller writes the rest
+    /// individually, which surfaces their errors.
     async fn add_in_bulk(
         &self,
         tenant: TenantId,
         numbers: &[PhoneNumber],
         details: &Addition,
     ) -> HashMap<PhoneNumber, bool> {
-        // One lookup tells which numbers have no opt-out, and so need no search.
+        // One bulk check identifies the numbers without an opt-out, which need no search.
         let scope = CallScope { tenant, brand: None, campaign: None };
-        let checked = self.services().cluster.check(numbers, &scope, "", Instant::now() + SEARCH_LIMIT).await;
-        let is_new = |at| checked.judgements.get(at).is_some_and(|judged| lacks_opt_out(judged.judgement()));
-        let (new, others): (Vec<_>, Vec<_>) = numbers.iter().copied().enumerate().partition(|(at, _)| is_new(*at));
-        let search = |(_, number)| self.equivalents(tenant, number).map(move |earlier| (number, earlier));
+        let results = self.services().cluster.check(numbers, &scope, "", Instant::now() + SEARCH_TIMEOUT).await;
+        let is_new = |index| results.evaluations.get(index).is_some_and(|result| lacks_opt_out(result.evaluation()));
+        let (new, others): (Vec<_>, Vec<_>) =
+            numbers.iter().copied().enumerate().partition(|(index, _)| is_new(*index));
+        let search = |(_, number)| self.equivalent_times(tenant, number).map(move |earlier| (number, earlier));
         let searches = stream::iter(others).map(search).buffer_unordered(CONCURRENCY);
-        let mut found: Vec<_> = searches.take_until(tokio::time::sleep(REQUEST_LIMIT / 4)).collect().await;
-        found.extend(new.into_iter().map(|(_, number)| (number, Vec::new())));
+        let mut existing: Vec<_> = searches.take_until(tokio::time::sleep(REQUEST_TIMEOUT / 4)).collect().await;
+        existing.extend(new.into_iter().map(|(_, number)| (number, Vec::new())));
         let now_ms = dnc_clock::now_ms();
         let (redundant, needed): (Vec<_>, Vec<_>) =
-            found.iter().partition(|(_, earlier)| is_redundant(earlier, now_ms));
+            existing.iter().partition(|(_, earlier)| is_redundant(earlier, now_ms));
         let mut stored: HashMap<_, _> = redundant.iter().map(|(number, _)| (*number, false)).collect();
         let items = needed.iter().map(|(number, _)| Addition { phone_number: number.to_string(), ..details.clone() });
         let bulk = Bulk { items: items.collect(), ..Bulk::default() };
         if !needed.is_empty()
-            && let Ok(answer) = self.services().suppressions.add_bulk(tenant, bulk).await
+            && let Ok(response) = self.services().suppressions.add_bulk(tenant, bulk).await
         {
-            let written = needed.iter().zip(answer.items).filter(|(_, item)| item.outcome == Outcome::Acknowledged);
+            let written = needed.iter().zip(response.items).filter(|(_, item)| item.outcome == Outcome::Acknowledged);
             stored.extend(written.map(|((number, earlier), _)| (*number, earlier.is_empty())));
         }
         stored
     }
 
-    /// When the number's equivalent opt-outs were added. If that cannot be read, the new one is stored.
-    async fn equivalents(&self, tenant: TenantId, number: PhoneNumber) -> Vec<u64> {
-        added_times(&self.entries(tenant, number).await.unwrap_or_default())
+    /// Returns when the number's equivalent opt-outs were added. On a read error it returns none, so that the new
+    /// opt-out is stored.
+    async fn equivalent_times(&self, tenant: TenantId, number: PhoneNumber) -> Vec<u64> {
+        added_times(&self.active_opt_outs(tenant, number).await.unwrap_or_default())
     }
 
     /// Returns whether the opt-out is new.
-    async fn add(&self, tenant: TenantId, number: PhoneNumber, details: &Addition) -> Result<bool, Error> {
-        let equivalents = || self.equivalents(tenant, number);
+    async fn add_one(&self, tenant: TenantId, number: PhoneNumber, details: &Addition) -> Result<bool, Error> {
+        let equivalents = || self.equivalent_times(tenant, number);
         let earlier = equivalents().await;
         if is_redundant(&earlier, dnc_clock::now_ms()) {
             return Ok(false);
@@ -136,29 +149,34 @@ impl Integrations {
         let addition = Addition { phone_number: number.to_string(), ..details.clone() };
         match self.services().suppressions.add(tenant, addition).await {
             Ok(_) => Ok(earlier.is_empty()),
-            Err(Error::Refused(ShardRefusal::TooManyEntries(_))) if !equivalents().await.is_empty() => Ok(false),
-            Err(why) => Err(why),
+            Err(Error::Rejected(ShardRejection::TooManyEntries(_))) if !equivalents().await.is_empty() => Ok(false),
+            Err(error) => Err(error),
         }
     }
 }
 
-fn lacks_opt_out(judgement: &Judgement) -> bool {
-    matches!(judgement.verdict, Verdict::Clear | Verdict::Listed)
-        && !judgement.reasons.contains(&Reason::ConsumerOptOut)
+fn lacks_opt_out(evaluation: &Evaluation) -> bool {
+    matches!(evaluation.verdict, Verdict::Clear | Verdict::Listed)
+        && !evaluation.reasons.contains(&Reason::ConsumerOptOut)
 }
 
-/// When the entries were added that block as much and as long as a new one would.
+/// Returns the creation times (Unix milliseconds) of the entries with the same scope and duration as a new opt-out.
 fn added_times(entries: &[v1::Suppression]) -> Vec<u64> {
     let is_equivalent = |entry: &&v1::Suppression| {
         (entry.registry.as_str(), entry.scope.as_str(), entry.origin.as_str())
             == (suppress::DEFAULT_REGISTRY, "tenant", "consumer")
             && entry.expires_at.is_empty()
     };
-    entries.iter().filter(is_equivalent).filter_map(|entry| suppress::time("added_at", &entry.added_at).ok()).collect()
+    entries
+        .iter()
+        .filter(is_equivalent)
+        .filter_map(|entry| suppress::parse_time("added_at", &entry.added_at).ok())
+        .collect()
 }
 
 fn is_redundant(earlier_ms: &[u64], now_ms: u64) -> bool {
-    earlier_ms.len() >= MAX_REPEATS || earlier_ms.iter().any(|added| now_ms.saturating_sub(*added) < REPEAT_AFTER_MS)
+    earlier_ms.len() >= MAX_DUPLICATES
+        || earlier_ms.iter().any(|added| now_ms.saturating_sub(*added) < DUPLICATE_INTERVAL_MS)
 }
 
 #[cfg(test)]
@@ -166,8 +184,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_repeat_is_stored_once_a_day_and_four_times_in_all() {
-        let day = REPEAT_AFTER_MS;
+    fn duplicate_is_stored_at_most_daily_and_four_times() {
+        let day = DUPLICATE_INTERVAL_MS;
         assert!(!is_redundant(&[], 0));
         assert!(is_redundant(&[0], day - 1));
         assert!(!is_redundant(&[0, day, 2 * day], 3 * day));
@@ -175,20 +193,20 @@ mod tests {
     }
 
     #[test]
-    fn only_a_definite_verdict_without_an_opt_out_saves_the_search() {
+    fn only_definite_verdict_without_opt_out_skips_search() {
         use dnc_cluster::testing::{clear, listed};
-        let with = |reason| Judgement { reasons: vec![reason], ..listed("any") };
-        let judgements = [
+        let listed_for = |reason| Evaluation { reasons: vec![reason], ..listed("any") };
+        let evaluations = [
             clear("federal"),
-            with(Reason::FederalDncRegistry),
-            with(Reason::ConsumerOptOut),
-            Judgement::unavailable(),
+            listed_for(Reason::FederalDncRegistry),
+            listed_for(Reason::ConsumerOptOut),
+            Evaluation::unavailable(),
         ];
-        assert_eq!(judgements.each_ref().map(lacks_opt_out), [true, true, false, false]);
+        assert_eq!(evaluations.each_ref().map(lacks_opt_out), [true, true, false, false]);
     }
 
     #[test]
-    fn a_narrower_or_expiring_entry_does_not_stand_in_for_an_opt_out() {
+    fn narrower_or_expiring_entry_is_not_equivalent() {
         let entry = v1::Suppression {
             registry: "internal".into(),
             scope: "tenant".into(),

@@ -8,15 +8,15 @@ use dnc_wire::dialed::DialPrefix;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
-/// Settings of the HTTP integrations, and those that all share.
+/// Settings of the HTTP integrations, and settings shared by all integrations.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct IntegrationOptions {
     /// Whether the REST port also serves the HTTP integrations.
     pub on_rest_port: bool,
-    /// Whether their own port uses the router's certificate, if it has one.
+    /// Whether the integrations' own port uses the router's certificate, if it has one.
     pub tls: bool,
-    /// The longest that a per-call check takes, in milliseconds.
+    /// Timeout for a per-call check, in milliseconds.
     pub timeout_ms: u64,
     /// Whether `/pdnc` may remove opt-outs.
     pub allow_removal: bool,
@@ -26,9 +26,9 @@ pub struct IntegrationOptions {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct RespOptions {
-    /// Whether it uses the router's certificate, if it has one.
+    /// Whether the listener uses the router's certificate, if it has one.
     pub tls: bool,
-    /// The key names that mean the DNC set.
+    /// The Redis key names that refer to the DNC set.
     pub sets: Vec<String>,
     /// The prefixes to strip from numbers.
     pub dial_prefixes: Vec<DialPrefix>,
@@ -38,7 +38,7 @@ pub struct RespOptions {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct SipOptions {
-    /// The switches that get responses, by name. Without any, only loopback does.
+    /// The allowed switches, by name. If empty, only loopback is allowed.
     pub peers: BTreeMap<String, PeerOptions>,
     /// The certificate chain for SIP over TLS.
     pub tls_cert: PathBuf,
@@ -56,7 +56,7 @@ pub struct PeerOptions {
     pub sources: Vec<Network>,
     /// A DNS name in its client certificate.
     pub certificate: String,
-    /// Its tenant, if the key does not decide that.
+    /// Its tenant, if the API key does not determine one.
     pub tenant: String,
     /// The file with the API key under which its calls are checked.
     pub key_file: PathBuf,

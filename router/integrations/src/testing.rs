@@ -1,8 +1,8 @@
-//! The adapters over an in-memory cluster.
+//! Test fixture: the adapters on top of an in-memory cluster.
 
 use std::time::Duration;
 
-use dnc_cluster::testing::{Fake, clear, listed, number};
+use dnc_cluster::testing::{FakeCluster, clear, listed, number};
 use dnc_core::access::{KeyId, Principal, Role};
 use dnc_core::command::ShardCommand;
 use dnc_core::tenant::DEFAULT_TENANT_ID;
@@ -14,24 +14,24 @@ use super::*;
 pub const LISTED: &str = "2015550100";
 pub const CLEAR: &str = "2015550101";
 pub const UNKNOWN: &str = "2015550199";
-/// Long enough for anything on a busy machine.
-pub const LONG: Duration = Duration::from_secs(30);
+/// Generous, so that tests pass on a busy machine.
+pub const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
-pub struct Rig {
-    pub fake: Fake,
+pub struct TestRouter {
+    pub fake: FakeCluster,
     pub integrations: Integrations,
     pub ready: watch::Sender<bool>,
 }
 
-impl Rig {
+impl TestRouter {
     pub fn new(mode: Mode) -> Self {
         Self::with(mode, |_, _| {})
     }
 
     pub fn with(mode: Mode, adjust: impl FnOnce(&mut Settings, &mut Limits)) -> Self {
-        let fake = Fake::upgraded();
-        fake.judge(number(LISTED), listed("federal"));
-        fake.judge(number(CLEAR), clear("federal"));
+        let fake = FakeCluster::upgraded();
+        fake.set_evaluation(number(LISTED), listed("federal"));
+        fake.set_evaluation(number(CLEAR), clear("federal"));
         let mut settings = Settings {
             options: IntegrationOptions { timeout_ms: 30_000, ..IntegrationOptions::default() },
             resp: RespOptions::default(),
@@ -40,7 +40,7 @@ impl Rig {
             max_packed: 1_000,
         };
         let mut limits = Limits {
-            deadline: LONG,
+            deadline: TEST_TIMEOUT,
             max_in_flight: 64,
             max_request_memory: 96 << 20,
             max_connections: 8,
@@ -52,7 +52,7 @@ impl Rig {
         let outputs = dnc_pipeline::testing::outputs();
         let services = Services {
             pipeline: Pipeline::new(fake.shared(), limits, AuthSettings { mode, ..Default::default() }, outputs),
-            suppressions: Suppressions::new(fake.shared(), LONG),
+            suppressions: Suppressions::new(fake.shared(), TEST_TIMEOUT),
             cluster: fake.shared(),
             ready: ready.subscribe(),
             stop,
@@ -61,11 +61,11 @@ impl Rig {
     }
 
     /// Creates a key of the default tenant.
-    pub async fn key(&self, role: Role) -> (String, KeyId) {
+    pub async fn create_key(&self, role: Role) -> (String, KeyId) {
         let request = v1::CreateKeyRequest { name: "dialer".into(), role: role.to_string(), ..Default::default() };
         let keys = dnc_tenants::keys::ApiKeys::new(self.fake.shared());
-        let made = keys.create(&Principal::admin("test"), DEFAULT_TENANT_ID, request).await.unwrap();
-        (made.key.expose().to_owned(), made.record.id)
+        let created = keys.create(&Principal::admin("test"), DEFAULT_TENANT_ID, request).await.unwrap();
+        (created.key.expose().to_owned(), created.record.id)
     }
 
     pub async fn revoke(&self, key: KeyId) {

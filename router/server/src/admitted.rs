@@ -1,4 +1,5 @@
-//! An admitted HTTP request, for gRPC and REST: its response names the tenant, and its ticket stays with the response body.
+//! Responses to admitted gRPC and REST requests: the tenant headers, and a body that holds the request's admission
+//! ticket.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -14,15 +15,15 @@ use hyper::body::{Body, Bytes, Frame, SizeHint};
 pub struct AdmittedBody<B: Body> {
     body: B,
     ticket: Ticket,
-    /// The last frame when the key is no longer valid.
-    end: fn(AuthError) -> Result<Frame<Bytes>, B::Error>,
+    /// Builds the last frame when the API key is no longer valid.
+    error_frame: fn(AuthError) -> Result<Frame<Bytes>, B::Error>,
     /// Resolves when the key is no longer valid. Created only when the body has to wait.
-    ended: Option<BoxFuture<'static, AuthError>>,
-    is_over: bool,
+    key_invalidated: Option<BoxFuture<'static, AuthError>>,
+    is_finished: bool,
 }
 
-/// Names the request's tenant in the headers of its response.
-pub fn name_tenant(ticket: &Ticket, headers: &mut HeaderMap) {
+/// Adds the request's tenant to the response headers.
+pub fn add_tenant_headers(ticket: &Ticket, headers: &mut HeaderMap) {
     if let Some((name, is_defaulted)) = ticket.tenant_name() {
         headers.insert(const { HeaderName::from_static(TENANT_KEY) }, name.clone());
         if is_defaulted {
@@ -35,8 +36,8 @@ pub fn name_tenant(ticket: &Ticket, headers: &mut HeaderMap) {
 
 impl<B: Body> AdmittedBody<B> {
     /// Wraps the body of a response to the ticket's request.
-    pub fn new(body: B, ticket: Ticket, end: fn(AuthError) -> Result<Frame<Bytes>, B::Error>) -> Self {
-        Self { body, ticket, end, ended: None, is_over: false }
+    pub fn new(body: B, ticket: Ticket, error_frame: fn(AuthError) -> Result<Frame<Bytes>, B::Error>) -> Self {
+        Self { body, ticket, error_frame, key_invalidated: None, is_finished: false }
     }
 }
 
@@ -49,27 +50,28 @@ impl<B: Body<Data = Bytes> + Unpin> Body for AdmittedBody<B> {
         let Some(session) = this.ticket.session() else {
             return Pin::new(&mut this.body).poll_frame(context);
         };
-        if this.is_over {
+        if this.is_finished {
             return Poll::Ready(None);
         }
-        let why = match Pin::new(&mut this.body).poll_frame(context) {
-            // What shards were asked for meanwhile is judged by a catalog that this router knows by now.
+        let error = match Pin::new(&mut this.body).poll_frame(context) {
+            // Recheck the key before each frame: by now, this router has the catalog that the shards' responses were
+            // evaluated with, including any revocation.
             Poll::Ready(Some(Ok(frame))) => match session.recheck() {
                 Ok(()) => return Poll::Ready(Some(Ok(frame))),
-                Err(why) => why,
+                Err(error) => error,
             },
             Poll::Ready(end) => return Poll::Ready(end),
             Poll::Pending => {
-                let ended = this.ended.get_or_insert_with(|| session.clone().ended().boxed());
-                std::task::ready!(ended.poll_unpin(context))
+                let key_invalidated = this.key_invalidated.get_or_insert_with(|| session.clone().invalidated().boxed());
+                std::task::ready!(key_invalidated.poll_unpin(context))
             }
         };
-        this.is_over = true;
-        Poll::Ready(Some((this.end)(why)))
+        this.is_finished = true;
+        Poll::Ready(Some((this.error_frame)(error)))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.is_over || self.body.is_end_stream()
+        self.is_finished || self.body.is_end_stream()
     }
 
     fn size_hint(&self) -> SizeHint {

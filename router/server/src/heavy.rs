@@ -1,19 +1,21 @@
-//! Requests about thousands of entries. One step of such a request takes milliseconds, and the runtime has no more threads than
-//! cores: checks would wait behind it. So its thread first hands its other tasks over.
+//! Runs CPU-heavy requests, which involve thousands of entries, without delaying checks.
+//!
+//! One poll of such a request takes milliseconds, and the runtime has only one thread per core, so checks would queue
+//! behind it. The thread therefore hands its other tasks to another thread first.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use dnc_meta_client::{heavy_step, heavy_steps};
+use dnc_meta_client::{run_blocking_bounded, run_blocking_future};
 use hyper::Response;
 use hyper::body::{Body, Frame, SizeHint};
 
-/// The body of an answer: it is encoded only when it is sent.
+/// A response body that is also polled as heavy work, because it is encoded only when it is sent.
 pub struct HeavyBody<B>(B);
 
-/// Has such a request answered.
-pub async fn answer<B, E>(work: impl Future<Output = Result<Response<B>, E>>) -> Result<Response<HeavyBody<B>>, E> {
-    Ok(heavy_steps(work).await?.map(HeavyBody))
+/// Runs the handler of a heavy request, and wraps its response body.
+pub async fn run<B, E>(work: impl Future<Output = Result<Response<B>, E>>) -> Result<Response<HeavyBody<B>>, E> {
+    Ok(run_blocking_future(work).await?.map(HeavyBody))
 }
 
 // === impl HeavyBody ===
@@ -26,7 +28,7 @@ impl<B: Body + Unpin> Body for HeavyBody<B> {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<B::Data>, B::Error>>> {
-        heavy_step(|| Pin::new(&mut self.0).poll_frame(context))
+        run_blocking_bounded(|| Pin::new(&mut self.0).poll_frame(context))
     }
 
     fn is_end_stream(&self) -> bool {
@@ -48,16 +50,16 @@ mod tests {
 
     use super::*;
 
-    /// Keeps its thread until another task has run, and says whether one did.
+    /// Blocks the thread until another task has run. Returns `false` on timeout.
     fn others_ran() -> bool {
-        let (ran, heard) = mpsc::sync_channel(1);
-        tokio::spawn(async move { ran.send(()) });
-        heard.recv_timeout(Duration::from_secs(10)).is_ok()
+        let (sender, receiver) = mpsc::sync_channel(1);
+        tokio::spawn(async move { sender.send(()) });
+        receiver.recv_timeout(Duration::from_secs(10)).is_ok()
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-    async fn other_tasks_go_on_while_a_heavy_request_is_worked_on_and_while_its_answer_is_encoded() {
-        let request = answer(async {
+    async fn other_tasks_run_during_heavy_handler_and_encoding() {
+        let request = run(async {
             assert!(others_ran());
             let encoded = futures::stream::once(async { Ok::<_, Infallible>(others_ran().to_string()) });
             Ok::<_, Infallible>(Response::new(axum::body::Body::from_stream(encoded)))
@@ -68,6 +70,6 @@ mod tests {
             tokio::task::yield_now().await;
             to_bytes(axum::body::Body::new(response.into_body()), 16).await
         });
-        assert_eq!(sent.await.expect("no panic").expect("whole"), "true");
+        assert_eq!(sent.await.expect("no panic").expect("a complete body"), "true");
     }
 }

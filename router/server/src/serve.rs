@@ -1,4 +1,4 @@
-//! Serves the two APIs on their listeners, within bounds: connections, the time for a request's head, and the end.
+//! The accept loops for gRPC and HTTP, with connection limits, header timeouts and graceful shutdown.
 
 use std::convert::Infallible;
 use std::io;
@@ -13,7 +13,7 @@ use axum::response::{IntoResponse, Response};
 use dnc_meta_client::CoalescedWrites;
 use dnc_pipeline::{ConnectionSlot, Peer, Pipeline, Ticket};
 use dnc_shortcut::call::Method;
-use dnc_shortcut::{Judge, Shortcut};
+use dnc_shortcut::{CallHandler, Shortcut};
 use dnc_tls::{Port, Tls};
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
@@ -32,27 +32,29 @@ use crate::State;
 use crate::grpc::{Services, ShortcutHandler};
 use crate::rest::App;
 
-/// How often an idle gRPC connection is asked whether it lives, and how long it may take to answer.
+/// The ping interval of an idle gRPC connection, and the timeout for the reply.
 const KEEPALIVE: Duration = Duration::from_secs(20);
-/// Calls that one gRPC connection may have open.
+/// The limit on concurrent calls per gRPC connection.
 const MAX_STREAMS: u32 = 1_024;
-/// What may be under way to the router on one gRPC stream, and on one connection, bytes.
-pub const STREAM_BYTES: u32 = 1 << 20;
-const CONNECTION_BYTES: u32 = 8 << 20;
-const _: () =
-    assert!(Method::Packed.max_message() < STREAM_BYTES as usize, "the shortcut lets nobody send more on a stream");
-/// Pause after a connection could not be taken, for want of file descriptors for example.
-const PAUSE: Duration = Duration::from_millis(50);
-/// The time that an anonymous connection has to finish its calls.
-const GRACE: Duration = Duration::from_secs(5);
+/// The HTTP/2 receive windows of a gRPC stream and of a connection.
+pub const STREAM_WINDOW_BYTES: u32 = 1 << 20;
+const CONNECTION_WINDOW_BYTES: u32 = 8 << 20;
+const _: () = assert!(
+    Method::Packed.max_message_bytes() < STREAM_WINDOW_BYTES as usize,
+    "a shortcut message must fit in the stream window"
+);
+/// The delay after `accept` fails, for example for lack of file descriptors.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
+/// The time that an unauthenticated connection gets to finish its calls once it is being closed.
+const ANONYMOUS_GRACE_PERIOD: Duration = Duration::from_secs(5);
 
-/// A connection that was taken in, and its place.
+/// An accepted connection, which holds one slot of the connection limit.
 pub struct Connection {
     socket: dnc_tls::Connection,
     slot: Arc<ConnectionSlot>,
 }
 
-/// What an HTTP port serves.
+/// The handlers of one HTTP port.
 #[derive(Clone)]
 pub struct HttpApp {
     /// The REST API and the console, unless this is the integrations' own port.
@@ -70,7 +72,7 @@ pub trait HttpAdapter: Send + Sync {
     fn respond<'a>(&'a self, peer: &'a Arc<Peer>, request: Request) -> BoxFuture<'a, Response>;
 }
 
-/// Where connections come from, and how they are secured.
+/// A TCP listener with its TLS configuration.
 struct Listener {
     listener: TcpListener,
     tls: Tls,
@@ -81,16 +83,16 @@ struct Listener {
 #[derive(Clone, Copy, Default)]
 struct Lifetime {
     max: Option<Duration>,
-    /// If keys are required and it has sent no valid one.
+    /// Applies if API keys are required and the connection has not sent a valid one.
     anonymous: Option<Duration>,
 }
 
-/// Serves gRPC until `stop`; then ends what is under way.
+/// Serves gRPC until `state.stop` is canceled, then finishes the calls in flight.
 pub fn serve_grpc(listener: TcpListener, tls: Tls, services: Services, state: State) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let stop = state.stop.clone();
         let pipeline = &state.pipeline;
-        let age =
+        let lifetime =
             Lifetime { max: Some(state.settings.max_connection_age), anonymous: Some(state.settings.header_read) };
         let services = |peer| TowerToHyperService::new(services.for_peer(peer));
         let listener = Listener { listener, tls, port: Port::Grpc };
@@ -100,43 +102,46 @@ pub fn serve_grpc(listener: TcpListener, tls: Tls, services: Services, state: St
             .keep_alive_interval(KEEPALIVE)
             .keep_alive_timeout(KEEPALIVE)
             .max_concurrent_streams(MAX_STREAMS)
-            // After a pause many calls wait here that their callers have given up since: no reason to end the others.
+            // After the process stalls, many queued calls have already been canceled by their clients. That must not
+            // close the connection and fail the other calls.
             .max_pending_accept_reset_streams(MAX_STREAMS as usize)
-            .initial_stream_window_size(STREAM_BYTES)
-            .initial_connection_window_size(CONNECTION_BYTES);
+            .initial_stream_window_size(STREAM_WINDOW_BYTES)
+            .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
         if state.settings.shortcut {
-            let converse = |connection: Connection| {
+            let serve_connection = |connection: Connection| {
                 let peer = connection.peer();
-                let judge: Arc<dyn Judge<Permit = Ticket>> =
+                let handler: Arc<dyn CallHandler<Permit = Ticket>> =
                     Arc::new(ShortcutHandler { pipeline: pipeline.clone(), peer: Arc::clone(&peer) });
-                let connection = Shortcut::new(CoalescedWrites::new(connection), judge);
+                let connection = Shortcut::new(CoalescedWrites::new(connection), handler);
                 server.serve_connection(TokioIo::new(connection), services(peer))
             };
-            serve_all(listener, pipeline, converse, |served| served.graceful_shutdown(), age, stop).await;
+            accept_loop(listener, pipeline, serve_connection, |conn| conn.graceful_shutdown(), lifetime, stop).await;
         } else {
-            let converse = |connection: Connection| {
+            let serve_connection = |connection: Connection| {
                 let services = services(connection.peer());
                 server.serve_connection(TokioIo::new(CoalescedWrites::new(connection)), services)
             };
-            serve_all(listener, pipeline, converse, |served| served.graceful_shutdown(), age, stop).await;
+            accept_loop(listener, pipeline, serve_connection, |conn| conn.graceful_shutdown(), lifetime, stop).await;
         }
     })
 }
 
-/// Serves HTTP until `stop`; then ends what is under way. A request's head must be there within `head`.
+/// Serves HTTP until `state.stop` is canceled, then finishes the requests in flight. A request's headers must arrive
+/// within the `header_read` setting.
 ///
-/// A connection past its `age` is closed by its next answer: HTTP/1 has no other way to say so without losing a request.
+/// A connection older than `max_connection_age` gets `Connection: close` on its next response. HTTP/1 has no other way
+/// to close it without losing a request.
 pub fn serve_http(listener: TcpListener, tls: Tls, app: HttpApp, state: State) -> BoxFuture<'static, ()> {
     Box::pin(async move {
-        let (head, age) = (state.settings.header_read, state.settings.max_connection_age);
-        let converse = |connection: Connection| {
-            let old = Instant::now() + jittered(age);
+        let (header_timeout, max_age) = (state.settings.header_read, state.settings.max_connection_age);
+        let serve_connection = |connection: Connection| {
+            let expires_at = Instant::now() + jittered(max_age);
             let client = Arc::new((app.clone(), connection.peer()));
             let service = service_fn(move |request: hyper::Request<Incoming>| {
                 let client = Arc::clone(&client);
                 async move {
                     let mut response = client.0.respond(&client.1, request.map(axum::body::Body::new)).await;
-                    if Instant::now() >= old {
+                    if Instant::now() >= expires_at {
                         response.headers_mut().entry(header::CONNECTION).or_insert(HeaderValue::from_static("close"));
                     }
                     Ok::<_, Infallible>(response)
@@ -144,18 +149,18 @@ pub fn serve_http(listener: TcpListener, tls: Tls, app: HttpApp, state: State) -
             });
             http1::Builder::new()
                 .timer(TokioTimer::new())
-                .header_read_timeout(head)
+                .header_read_timeout(header_timeout)
                 // Most responses are small, and one buffer is cheaper to send than two.
                 .writev(false)
                 .serve_connection(TokioIo::new(connection), service)
                 .with_upgrades()
         };
         let listener = Listener { listener, tls, port: Port::Http };
-        serve_all(
+        accept_loop(
             listener,
             &state.pipeline,
-            converse,
-            |served| served.graceful_shutdown(),
+            serve_connection,
+            |conn| conn.graceful_shutdown(),
             Lifetime::default(),
             state.stop.clone(),
         )
@@ -163,107 +168,109 @@ pub fn serve_http(listener: TcpListener, tls: Tls, app: HttpApp, state: State) -
     })
 }
 
-/// Converses on each connection until `stop`, or until it is as old as one may get; then it is told to `end` with what is under way.
-async fn serve_all<F>(
+/// Accepts connections and runs `serve_connection` on each. At `stop` or the end of a connection's `lifetime`, calls
+/// `shutdown` on it, which lets the requests in flight finish.
+async fn accept_loop<F>(
     listener: Listener,
     pipeline: &Pipeline,
-    converse: impl Fn(Connection) -> F,
-    end: fn(Pin<&mut F>),
-    age: Lifetime,
+    serve_connection: impl Fn(Connection) -> F,
+    shutdown: fn(Pin<&mut F>),
+    lifetime: Lifetime,
     stop: CancellationToken,
 ) where
     F: Future<Output = hyper::Result<()>> + Send + 'static,
 {
-    // Connections that do not converse yet: to agree on how they are secured can take some seconds.
-    let mut beginning = JoinSet::<Option<Connection>>::new();
+    // TLS handshakes run in their own tasks, because they can take seconds.
+    let mut handshakes = JoinSet::<Option<Connection>>::new();
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
             () = stop.cancelled() => break,
             Some(_) = connections.join_next(), if !connections.is_empty() => {}
-            Some(begun) = beginning.join_next(), if !beginning.is_empty() => {
-                if let Ok(Some(connection)) = begun {
+            Some(handshake) = handshakes.join_next(), if !handshakes.is_empty() => {
+                if let Ok(Some(connection)) = handshake {
                     let slot = Arc::clone(&connection.slot);
-                    connections.spawn(finish(converse(connection), end, slot, age, stop.clone()));
+                    connections.spawn(drive_connection(serve_connection(connection), shutdown, slot, lifetime, stop.clone()));
                 }
             }
             (socket, slot) = accept(&listener.listener, pipeline) => {
                 let (tls, port) = (listener.tls.clone(), listener.port);
-                beginning.spawn(async move {
+                handshakes.spawn(async move {
                     let socket = slot.evicted.run_until_cancelled(tls.accept(socket, port)).await??;
                     Some(Connection { socket, slot: Arc::new(slot) })
                 });
             }
         }
     }
-    drop((listener, beginning));
+    drop((listener, handshakes));
     while connections.join_next().await.is_some() {}
 }
 
-/// Those that came together do not leave together.
+/// Shortens `age` by up to 20%, so that connections that opened together do not close together.
 fn jittered(age: Duration) -> Duration {
     age.mul_f64(rand::random_range(0.8..=1.0))
 }
 
-/// Serves one connection until its client leaves or it is evicted. At `stop` or the end of its lifetime, it is closed gracefully.
-async fn finish<F: Future<Output = hyper::Result<()>>>(
-    served: F,
-    end: fn(Pin<&mut F>),
+/// Serves one connection until its client disconnects or it is evicted. At `stop` or the end of its lifetime, it is
+/// closed gracefully.
+async fn drive_connection<F: Future<Output = hyper::Result<()>>>(
+    conn: F,
+    shutdown: fn(Pin<&mut F>),
     slot: Arc<ConnectionSlot>,
     lifetime: Lifetime,
     stop: CancellationToken,
 ) {
-    let (mut served, mut evicted) = (pin!(served), pin!(slot.evicted.cancelled()));
+    let (mut conn, mut evicted) = (pin!(conn), pin!(slot.evicted.cancelled()));
     let anonymous_after = async |time: Option<Duration>| {
-        sleep_if(time).await;
-        sleep_if(slot.is_anonymous().then_some(Duration::ZERO)).await;
+        sleep_or_forever(time).await;
+        sleep_or_forever(slot.is_anonymous().then_some(Duration::ZERO)).await;
     };
     // Polled only when one of them wakes the task, instead of with every request.
-    let mut due: FuturesUnordered<BoxFuture<'_, ()>> = [
+    let mut close_triggers: FuturesUnordered<BoxFuture<'_, ()>> = [
         stop.cancelled().boxed(),
         slot.evicted.cancelled().boxed(),
-        sleep_if(lifetime.max.map(jittered)).boxed(),
+        sleep_or_forever(lifetime.max.map(jittered)).boxed(),
         anonymous_after(lifetime.anonymous).boxed(),
     ]
     .into_iter()
     .collect();
-    let ended = tokio::select! {
+    let result = tokio::select! {
         biased;
-        ended = served.as_mut() => ended,
-        _ = due.next() => {
-            end(served.as_mut());
+        result = conn.as_mut() => result,
+        _ = close_triggers.next() => {
+            shutdown(conn.as_mut());
             tokio::select! {
-                ended = served => ended,
+                result = conn => result,
                 () = &mut evicted => return,
-                () = anonymous_after(lifetime.anonymous.and(Some(GRACE))) => return,
+                () = anonymous_after(lifetime.anonymous.and(Some(ANONYMOUS_GRACE_PERIOD))) => return,
             }
         }
     };
-    if let Err(error) = ended {
-        // Callers leave, and some never say what they want.
+    if let Err(error) = result {
+        // This is routine: clients disconnect, and some never send a request.
         tracing::debug!(%error, "connection closed with an error");
     }
 }
 
-async fn sleep_if(time: Option<Duration>) {
+async fn sleep_or_forever(time: Option<Duration>) {
     match time {
         Some(time) => tokio::time::sleep(time).await,
         None => std::future::pending().await,
     }
 }
 
-/// The next connection for which there is a place; the others are closed.
+/// Returns the next connection that gets a slot. Connections over the limit are closed.
 async fn accept(listener: &TcpListener, pipeline: &Pipeline) -> (TcpStream, ConnectionSlot) {
     loop {
         match listener.accept().await {
             Ok((socket, address)) => {
-                if let Some(place) = pipeline.admit_connection(Some(address)) {
-                    return (socket, place);
+                if let Some(slot) = pipeline.admit_connection(Some(address)) {
+                    return (socket, slot);
                 }
             }
             Err(error) => {
                 tracing::debug!(%error, "failed to accept a connection");
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
             }
         }
     }
@@ -288,7 +295,6 @@ impl HttpApp {
 // === impl Connection ===
 
 impl Connection {
-    /// Who is at the other end.
     fn peer(&self) -> Arc<Peer> {
         Arc::clone(&self.slot.peer)
     }
@@ -334,7 +340,7 @@ impl AsyncWrite for Connection {
 mod tests {
     use std::net::SocketAddr;
 
-    use dnc_cluster::testing::Fake;
+    use dnc_cluster::testing::FakeCluster;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::time::timeout;
 
@@ -344,54 +350,57 @@ mod tests {
     use dnc_pipeline::testing::limits;
 
     /// Long enough for anything on loopback, however busy the machine is.
-    const LONG: Duration = Duration::from_secs(10);
+    const TIMEOUT: Duration = Duration::from_secs(10);
 
-    async fn serve(head: Duration, age: Duration) -> (SocketAddr, CancellationToken, tokio::task::JoinHandle<()>) {
+    async fn serve(
+        header_timeout: Duration,
+        max_age: Duration,
+    ) -> (SocketAddr, CancellationToken, tokio::task::JoinHandle<()>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let address = listener.local_addr().expect("bound");
-        let settings = dnc_api::Settings { header_read: head, max_connection_age: age, ..testing::settings() };
-        let state = testing::state(&Fake::founded(), Limits { max_connections: 1, ..limits() }, settings);
+        let settings =
+            dnc_api::Settings { header_read: header_timeout, max_connection_age: max_age, ..testing::settings() };
+        let state = testing::state(&FakeCluster::bootstrapped(), Limits { max_connections: 1, ..limits() }, settings);
         let app = crate::rest::router(state.clone(), &[], Arc::new(String::new), axum::Router::new());
         let app = HttpApp { rest: Some(app), integrations: None };
-        (address, state.stop.clone(), tokio::spawn(serve_http(listener, Tls::clear(), app, state)))
+        (address, state.stop.clone(), tokio::spawn(serve_http(listener, Tls::plaintext(), app, state)))
     }
 
-    /// All that the server says until it closes the connection.
-    async fn heard(socket: &mut TcpStream) -> String {
+    async fn read_until_closed(socket: &mut TcpStream) -> String {
         let mut text = String::new();
-        // A connection that is reset is closed too.
-        let _ = timeout(LONG, socket.read_to_string(&mut text)).await.expect("closed in time");
+        // A reset also counts as closed.
+        let _ = timeout(TIMEOUT, socket.read_to_string(&mut text)).await.expect("closed in time");
         text
     }
 
     #[tokio::test]
-    async fn a_caller_that_does_not_say_what_it_wants_is_not_waited_for() {
-        let (address, _stop, _served) = serve(Duration::from_millis(50), LONG).await;
+    async fn incomplete_headers_time_out() {
+        let (address, _stop, _server) = serve(Duration::from_millis(50), TIMEOUT).await;
         let mut slow = TcpStream::connect(address).await.expect("connects");
         slow.write_all(b"GET /healthz HTTP/1.1\r\nhost:").await.expect("sent");
-        assert!(!heard(&mut slow).await.contains("ok\n"));
+        assert!(!read_until_closed(&mut slow).await.contains("ok\n"));
     }
 
     #[tokio::test]
-    async fn a_connection_beyond_the_bound_is_closed_and_one_that_ends_makes_room() {
-        let (address, stop, served) = serve(LONG, LONG).await;
-        let ask = b"GET /healthz HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n";
+    async fn connection_over_the_limit_is_closed() {
+        let (address, stop, server) = serve(TIMEOUT, TIMEOUT).await;
+        let request = b"GET /healthz HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n";
         let mut first = TcpStream::connect(address).await.expect("connects");
-        first.write_all(&ask[..10]).await.expect("sent");
+        first.write_all(&request[..10]).await.expect("sent");
         let mut second = TcpStream::connect(address).await.expect("connects");
-        assert_eq!(heard(&mut second).await, "");
-        first.write_all(&ask[10..]).await.expect("sent");
-        assert!(heard(&mut first).await.ends_with("ok\n"));
+        assert_eq!(read_until_closed(&mut second).await, "");
+        first.write_all(&request[10..]).await.expect("sent");
+        assert!(read_until_closed(&mut first).await.ends_with("ok\n"));
         stop.cancel();
-        timeout(LONG, served).await.expect("ends in time").expect("no panic");
+        timeout(TIMEOUT, server).await.expect("exits in time").expect("no panic");
     }
 
     #[tokio::test]
-    async fn an_old_connection_gets_its_answer_and_is_told_that_it_ends() {
-        let (address, _stop, _served) = serve(2 * LONG, Duration::ZERO).await;
+    async fn expired_connection_gets_response_with_connection_close() {
+        let (address, _stop, _server) = serve(2 * TIMEOUT, Duration::ZERO).await;
         let mut socket = TcpStream::connect(address).await.expect("connects");
         socket.write_all(b"GET /healthz HTTP/1.1\r\nhost: x\r\n\r\n").await.expect("sent");
-        let answer = heard(&mut socket).await;
-        assert!(answer.contains("connection: close") && answer.ends_with("ok\n"), "{answer}");
+        let response = read_until_closed(&mut socket).await;
+        assert!(response.contains("connection: close") && response.ends_with("ok\n"), "{response}");
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use dnc_api::{Context, Settings};
 use dnc_cluster::shares::Shares;
-use dnc_cluster::testing::Fake;
+use dnc_cluster::testing::FakeCluster;
 use dnc_pipeline::testing::{limits, outputs};
 use dnc_pipeline::{Api, AuthSettings, Limits, Mode, Peer, Pipeline, RequestHead, Ticket};
 use dnc_tls::Tls;
@@ -34,7 +34,7 @@ pub fn settings() -> Settings {
     }
 }
 
-pub fn state(fake: &Fake, limits: Limits, settings: Settings) -> State {
+pub fn state(fake: &FakeCluster, limits: Limits, settings: Settings) -> State {
     Arc::new(Context {
         cluster: fake.shared(),
         pipeline: Pipeline::new(fake.shared(), limits, AuthSettings::default(), outputs()),
@@ -46,16 +46,16 @@ pub fn state(fake: &Fake, limits: Limits, settings: Settings) -> State {
 }
 
 /// Serves gRPC checks on loopback until the guard is dropped.
-pub async fn serve(fake: &Fake) -> (SocketAddr, DropGuard) {
+pub async fn serve(fake: &FakeCluster) -> (SocketAddr, DropGuard) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let (address, state) = (listener.local_addr().expect("bound"), state(fake, limits(), settings()));
     let (services, _) = grpc::services(&state, &[]).expect("descriptors");
-    tokio::spawn(serve_grpc(listener, Tls::clear(), services, Arc::clone(&state)));
+    tokio::spawn(serve_grpc(listener, Tls::plaintext(), services, Arc::clone(&state)));
     (address, state.stop.clone().drop_guard())
 }
 
 /// The ticket of a request without a key, from a new pipeline.
-pub fn ticket(fake: &Fake, limits: Limits, api: Api, timeout: Option<Duration>) -> Ticket {
+pub fn ticket(fake: &FakeCluster, limits: Limits, api: Api, timeout: Option<Duration>) -> Ticket {
     let state = state(fake, limits, settings());
     let peer = &Peer::default();
     let head = RequestHead { api, endpoint: None, peer, credential: None, tenant: None, request_id: "r", timeout };

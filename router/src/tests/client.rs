@@ -1,4 +1,4 @@
-//! The client against gRPC servers on loopback, over a cluster that answers on demand.
+//! Tests of the Rust client against gRPC servers on loopback, backed by an in-memory cluster.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use dnc_client::{CaFile, Client, Error};
-use dnc_cluster::testing::{Fake, clear, listed, number};
+use dnc_cluster::testing::{FakeCluster, clear, listed, number};
 use dnc_core::command::ShardCommand;
 use dnc_core::registry::RegistryKind;
 use dnc_proto::v1;
@@ -26,52 +26,52 @@ use crate::options::Options;
 use crate::testing;
 
 /// Serves this cluster until the guard is dropped.
-async fn serve(fake: &Fake) -> (String, DropGuard) {
+async fn serve(fake: &FakeCluster) -> (String, DropGuard) {
     let (address, stop) = testing::serve(fake, true).await;
     (format!("http://{address}"), stop)
 }
 
-/// An address where nobody listens.
-async fn nobody() -> String {
+/// A loopback address with no listener.
+async fn unused_address() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address: SocketAddr = listener.local_addr().expect("bound");
     format!("http://{address}")
 }
 
-fn ask(phone_number: &str) -> v1::CheckRequest {
+fn check_request(phone_number: &str) -> v1::CheckRequest {
     v1::CheckRequest { phone_number: phone_number.into(), ..v1::CheckRequest::default() }
 }
 
 #[tokio::test]
-async fn the_general_server_says_the_same_as_the_shortcut() {
-    let fake = Fake::founded();
-    fake.judge(number("2015550100"), listed("federal"));
-    fake.judge(number("2015550101"), clear("federal"));
-    let mut answers = Vec::new();
+async fn general_server_and_shortcut_return_the_same_responses() {
+    let fake = FakeCluster::bootstrapped();
+    fake.set_evaluation(number("2015550100"), listed("federal"));
+    fake.set_evaluation(number("2015550101"), clear("federal"));
+    let mut responses = Vec::new();
     for shortcut in [true, false] {
         let options = Options { shortcut, ..Options::default() };
         let (address, _stop) = testing::serve_with(&fake, true, options).await;
         let client = Client::new([format!("http://{address}")]).expect("an address");
-        let single = client.check(ask("2015550101")).await.expect("answers");
+        let single = client.check(check_request("2015550101")).await.expect("a response");
         let numbers = vec![12_015_550_100, 12_015_550_101, 5];
         let packed = v1::PackedCheckRequest { numbers, ..v1::PackedCheckRequest::default() };
-        let mut plain = CheckServiceClient::connect(format!("http://{address}")).await.expect("connects");
-        let packed = plain.packed_check(packed).await.expect("answers").into_inner();
-        let refused = client.check(ask("2015")).await.expect_err("no number").to_string();
-        answers.push((
+        let mut raw_client = CheckServiceClient::connect(format!("http://{address}")).await.expect("connects");
+        let packed = raw_client.packed_check(packed).await.expect("a response").into_inner();
+        let error = client.check(check_request("2015")).await.expect_err("an invalid number").to_string();
+        responses.push((
             v1::CheckResponse { checked_at: None, ..single },
             v1::PackedCheckResponse { checked_at: None, ..packed },
-            refused,
+            error,
         ));
     }
-    assert_eq!(answers[0], answers[1]);
-    assert_eq!(answers[0].0.verdict(), v1::Verdict::Clear);
+    assert_eq!(responses[0], responses[1]);
+    assert_eq!(responses[0].0.verdict(), v1::Verdict::Clear);
 }
 
 #[tokio::test]
-async fn an_old_connection_is_replaced_by_another_one_and_no_call_fails() {
-    let fake = Fake::founded();
-    fake.judge(number("2015550101"), clear("federal"));
+async fn expired_connection_is_replaced_without_failed_calls() {
+    let fake = FakeCluster::bootstrapped();
+    fake.set_evaluation(number("2015550101"), clear("federal"));
     for shortcut in [true, false] {
         let options = Options { shortcut, max_connection_age_s: 1, ..Options::default() };
         let (address, _stop) = testing::serve_with(&fake, true, options).await;
@@ -84,47 +84,47 @@ async fn an_old_connection_is_replaced_by_another_one_and_no_call_fails() {
         let channel = Endpoint::from_static("http://router").connect_with_connector_lazy(connect);
         let mut client = CheckServiceClient::new(channel);
         while opened.load(Ordering::Relaxed) < 3 {
-            let answer = client.check(ask("2015550101")).await.expect("no call fails").into_inner();
-            assert_eq!(answer.verdict(), v1::Verdict::Clear);
+            let response = client.check(check_request("2015550101")).await.expect("no call fails").into_inner();
+            assert_eq!(response.verdict(), v1::Verdict::Clear);
         }
     }
 }
 
 #[tokio::test]
-async fn errors_name_their_request_too() {
-    let fake = Fake::founded();
+async fn errors_include_the_request_id() {
+    let fake = FakeCluster::bootstrapped();
     for shortcut in [true, false] {
         let (address, _stop) = testing::serve_with(&fake, true, Options { shortcut, ..Options::default() }).await;
         let channel = Endpoint::from_shared(format!("http://{address}")).expect("an address").connect_lazy();
-        let mut request = tonic::Request::new(ask("2015"));
+        let mut request = tonic::Request::new(check_request("2015"));
         request.metadata_mut().insert("x-request-id", MetadataValue::from_static("call-7"));
-        let refused = CheckServiceClient::new(channel.clone()).check(request).await.expect_err("no number");
-        assert_eq!(refused.metadata().get("x-request-id").expect("an id"), "call-7");
+        let error = CheckServiceClient::new(channel.clone()).check(request).await.expect_err("an invalid number");
+        assert_eq!(error.metadata().get("x-request-id").expect("an id"), "call-7");
         let unknown = v1::GetTenantRequest { name: "nobody".into() };
-        let refused = TenantServiceClient::new(channel).get_tenant(unknown).await.expect_err("nobody");
-        assert_eq!(refused.metadata().get("x-request-id").expect("an id").len(), 36);
+        let error = TenantServiceClient::new(channel).get_tenant(unknown).await.expect_err("nobody");
+        assert_eq!(error.metadata().get("x-request-id").expect("an id").len(), 36);
     }
 }
 
 #[tokio::test]
 async fn all_calls_go_through_a_real_connection() {
-    let fake = Fake::founded();
-    fake.judge(number("2015550100"), listed("federal"));
-    fake.judge(number("2015550101"), clear("federal"));
+    let fake = FakeCluster::bootstrapped();
+    fake.set_evaluation(number("2015550100"), listed("federal"));
+    fake.set_evaluation(number("2015550101"), clear("federal"));
     let (address, _stop) = serve(&fake).await;
     let client = Client::new([address]).expect("an address");
-    let answer = client.check(ask("2015550100")).await.expect("answers");
-    assert_eq!(answer.verdict(), v1::Verdict::Listed);
+    let response = client.check(check_request("2015550100")).await.expect("a response");
+    assert_eq!(response.verdict(), v1::Verdict::Listed);
 
     let items =
-        (0..10_000).map(|at| v1::BulkItem { phone_number: "2015550100".into(), correlation_id: format!("{at:0128}") });
+        (0..10_000).map(|i| v1::BulkItem { phone_number: "2015550100".into(), correlation_id: format!("{i:0128}") });
     let bulk = v1::BulkCheckRequest { items: items.collect(), ..v1::BulkCheckRequest::default() };
-    let answer = client.bulk_check(bulk).await.expect("answers");
-    assert_eq!((answer.total_on_list, answer.results.len()), (10_000, 10_000));
+    let response = client.bulk_check(bulk).await.expect("a response");
+    assert_eq!((response.total_on_list, response.results.len()), (10_000, 10_000));
 
-    let requests = futures::stream::iter((0..1_000).map(|at| ask(&format!("201555{:04}", at % 102))));
-    let answers = client.check_stream(requests).await.expect("opens");
-    let verdicts: Vec<_> = answers.map(|a| a.expect("an answer").verdict()).collect().await;
+    let requests = futures::stream::iter((0..1_000).map(|i| check_request(&format!("201555{:04}", i % 102))));
+    let responses = client.check_stream(requests).await.expect("opens");
+    let verdicts: Vec<_> = responses.map(|a| a.expect("a response").verdict()).collect().await;
     assert_eq!(verdicts.len(), 1_000);
     assert_eq!(verdicts[101], v1::Verdict::Clear);
     assert_eq!(verdicts[100], v1::Verdict::Listed);
@@ -153,21 +153,21 @@ async fn all_calls_go_through_a_real_connection() {
             ..v1::CreateRegistryRequest::default()
         })
         .await
-        .expect("made");
+        .expect("created");
     let registries = client.list_registries().await.expect("listed").registries;
     assert_eq!(registries.len(), 3);
 }
 
 #[tokio::test]
-async fn a_router_that_is_gone_is_passed_over() {
-    let fake = Fake::founded();
-    fake.judge(number("2015550100"), clear("federal"));
+async fn unreachable_router_is_skipped() {
+    let fake = FakeCluster::bootstrapped();
+    fake.set_evaluation(number("2015550100"), clear("federal"));
     let (address, _stop) = serve(&fake).await;
-    let client = Client::new([nobody().await, address]).expect("addresses");
+    let client = Client::new([unused_address().await, address]).expect("addresses");
     for _ in 0..3 {
         let started = Instant::now();
-        let answer = client.check(ask("2015550100")).await.expect("the other answers");
-        assert!(answer.may_call);
+        let response = client.check(check_request("2015550100")).await.expect("the second router responds");
+        assert!(response.may_call);
         assert!(started.elapsed() < Duration::from_secs(1));
     }
     client
@@ -176,61 +176,64 @@ async fn a_router_that_is_gone_is_passed_over() {
             ..v1::AddSuppressionRequest::default()
         })
         .await
-        .expect("the other takes it");
+        .expect("the second router accepts the write");
 }
 
 #[tokio::test]
-async fn a_router_that_stands_still_keeps_no_write_for_long() {
-    // Connections open, and nobody reads what is said on them.
-    let still = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-    let (address, _stop) = serve(&Fake::founded()).await;
-    let client = Client::new([still.local_addr().expect("bound").to_string(), address]).expect("addresses");
+async fn write_fails_over_from_a_stalled_router() {
+    // Connections to this listener succeed, but nothing reads from them.
+    let stalled = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let (address, _stop) = serve(&FakeCluster::bootstrapped()).await;
+    let client = Client::new([stalled.local_addr().expect("bound").to_string(), address]).expect("addresses");
     let request =
         v1::AddSuppressionRequest { phone_number: "2015550100".into(), ..v1::AddSuppressionRequest::default() };
     let added = tokio::time::timeout(Duration::from_secs(6), client.add_suppression(request)).await;
-    added.expect("long before an attempt ends").expect("the other takes it");
+    added.expect("fails over before the attempt times out").expect("the second router accepts the write");
 }
 
 #[tokio::test]
-async fn a_router_that_cannot_know_is_not_the_last_word_while_another_can() {
-    let (blind, sighted) = (Fake::founded(), Fake::founded());
-    sighted.judge(number("2015550100"), listed("federal"));
-    let (first, _stop) = serve(&blind).await;
-    let (second, _stop) = serve(&sighted).await;
+async fn unavailable_verdict_is_retried_on_another_router() {
+    let (unavailable, healthy) = (FakeCluster::bootstrapped(), FakeCluster::bootstrapped());
+    healthy.set_evaluation(number("2015550100"), listed("federal"));
+    let (first, _stop) = serve(&unavailable).await;
+    let (second, _stop) = serve(&healthy).await;
     let client = Client::new([&first, &second]).expect("addresses");
-    let answer = client.check(ask("2015550100")).await.expect("answers");
-    assert_eq!(answer.verdict(), v1::Verdict::Listed);
-    let alone = Client::new([first]).expect("an address");
+    let response = client.check(check_request("2015550100")).await.expect("a response");
+    assert_eq!(response.verdict(), v1::Verdict::Listed);
+    let single_router = Client::new([first]).expect("an address");
     let started = Instant::now();
-    let answer = alone.check(ask("2015550100")).await.expect("answers");
-    assert_eq!(answer.unknown_cause(), v1::UnknownCause::Unavailable);
+    let response = single_router.check(check_request("2015550100")).await.expect("a response");
+    assert_eq!(response.unknown_cause(), v1::UnknownCause::Unavailable);
     assert!(started.elapsed() < Duration::from_millis(1_500));
 }
 
 #[tokio::test]
-async fn a_router_that_cannot_answer_yet_is_no_way_for_a_stream_or_an_import() {
-    let fake = Fake::founded();
+async fn stream_skips_a_router_that_is_not_ready() {
+    let fake = FakeCluster::bootstrapped();
     let (ready, _stop) = serve(&fake).await;
-    let (address, _not_ready) = testing::serve(&Fake::empty(), false).await;
+    let (address, _not_ready) = testing::serve(&FakeCluster::empty(), false).await;
     let not_ready = format!("http://{address}");
-    let alone = Client::new([&not_ready]).expect("an address");
-    assert!(alone.check_stream(futures::stream::iter([ask("2015550100")])).await.is_err());
+    let single_router = Client::new([&not_ready]).expect("an address");
+    assert!(single_router.check_stream(futures::stream::iter([check_request("2015550100")])).await.is_err());
     let client = Client::new([not_ready, ready]).expect("addresses");
-    let answers = client.check_stream(futures::stream::iter([ask("2015550100")])).await.expect("the other is ready");
-    assert_eq!(answers.count().await, 1);
+    let responses = client
+        .check_stream(futures::stream::iter([check_request("2015550100")]))
+        .await
+        .expect("the second router is ready");
+    assert_eq!(responses.count().await, 1);
 }
 
 #[tokio::test]
-async fn a_refusal_comes_back_as_it_is() {
-    let (address, _stop) = serve(&Fake::founded()).await;
+async fn rejection_is_returned_unchanged() {
+    let (address, _stop) = serve(&FakeCluster::bootstrapped()).await;
     let client = Client::new([address]).expect("an address");
-    let refused = client.check(ask("nonsense")).await.expect_err("no number");
-    assert_eq!(refused.status().map(Status::code), Some(Code::InvalidArgument));
+    let error = client.check(check_request("nonsense")).await.expect_err("an invalid number");
+    assert_eq!(error.status().map(Status::code), Some(Code::InvalidArgument));
 }
 
 #[tokio::test]
-async fn a_write_whose_answer_is_lost_is_repeated_under_the_same_id() {
-    let fake = Fake::founded();
+async fn write_with_lost_response_is_retried_with_the_same_id() {
+    let fake = FakeCluster::bootstrapped();
     fake.lose_writes(2);
     let (address, _stop) = serve(&fake).await;
     let client = Client::new([address]).expect("an address");
@@ -248,8 +251,8 @@ async fn a_write_whose_answer_is_lost_is_repeated_under_the_same_id() {
     assert_eq!(ids, vec![added.suppression_id; 3]);
 }
 
-/// An addition to a registry that exists in some clusters only.
-fn addition_to(registry: &str) -> v1::AddSuppressionRequest {
+/// An opt-out request with a fixed request ID, for a registry that only some of the test clusters have.
+fn opt_out_request(registry: &str) -> v1::AddSuppressionRequest {
     v1::AddSuppressionRequest {
         phone_number: "2015550100".into(),
         registry: registry.into(),
@@ -259,34 +262,34 @@ fn addition_to(registry: &str) -> v1::AddSuppressionRequest {
 }
 
 #[tokio::test]
-async fn a_write_whose_answer_was_lost_stays_unknown_when_another_router_refuses_it() {
-    let (does, refuses) = (Fake::founded(), Fake::founded());
-    does.registry("own", RegistryKind::Internal);
-    does.lose_writes(1);
-    let (first, _stop) = serve(&does).await;
-    let (second, _stop) = serve(&refuses).await;
+async fn outcome_stays_unknown_if_retry_after_lost_response_is_rejected() {
+    let (accepting, rejecting) = (FakeCluster::bootstrapped(), FakeCluster::bootstrapped());
+    accepting.create_registry("own", RegistryKind::Internal);
+    accepting.lose_writes(1);
+    let (first, _stop) = serve(&accepting).await;
+    let (second, _stop) = serve(&rejecting).await;
     let client = Client::new([first, second]).expect("addresses");
-    let unknown = client.add_suppression(addition_to("own")).await.expect_err("not confirmed");
+    let unknown = client.add_suppression(opt_out_request("own")).await.expect_err("not confirmed");
     assert_eq!(unknown.status().map(Status::code), Some(Code::NotFound));
     assert!(matches!(unknown, Error::Unknown { .. }), "{unknown}");
     assert!(unknown.to_string().contains("0192f0c1-0000-7000-8000-000000000007"), "{unknown}");
-    assert_eq!(does.written().len(), 1);
+    assert_eq!(accepting.written().len(), 1);
 }
 
 #[tokio::test]
-async fn a_write_that_only_a_router_that_refuses_it_has_seen_is_refused() {
-    let (address, _stop) = serve(&Fake::founded()).await;
-    let client = Client::new([nobody().await, address]).expect("addresses");
-    let refused = client.add_suppression(addition_to("own")).await.expect_err("no such registry");
-    assert_eq!(refused.status().map(Status::code), Some(Code::NotFound));
-    assert!(matches!(refused, Error::Status(_)), "{refused}");
+async fn rejection_is_definite_if_no_other_router_received_the_write() {
+    let (address, _stop) = serve(&FakeCluster::bootstrapped()).await;
+    let client = Client::new([unused_address().await, address]).expect("addresses");
+    let error = client.add_suppression(opt_out_request("own")).await.expect_err("no such registry");
+    assert_eq!(error.status().map(Status::code), Some(Code::NotFound));
+    assert!(matches!(error, Error::Status(_)), "{error}");
 }
 
 #[tokio::test]
 async fn calls_can_be_spawned() {
     fn is_send<T: Send>(_: &T) {}
-    let client = Client::new([nobody().await]).expect("an address");
-    is_send(&client.check(ask("2015550100")));
+    let client = Client::new([unused_address().await]).expect("an address");
+    is_send(&client.check(check_request("2015550100")));
     is_send(&client.bulk_check(v1::BulkCheckRequest::default()));
     is_send(&client.check_stream(futures::stream::empty()));
     is_send(&client.add_suppression(v1::AddSuppressionRequest::default()));
@@ -302,42 +305,42 @@ fn header() -> v1::ImportHeader {
 
 #[tokio::test]
 async fn files_are_imported_with_progress() {
-    let fake = Fake::founded();
+    let fake = FakeCluster::bootstrapped();
     let (address, _stop) = serve(&fake).await;
     let client = Client::new([address]).expect("an address");
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("2026-11-9_201_x.txt");
+    let dir = tempfile::tempdir().expect("a temp dir");
+    let path = dir.path().join("2026-11-9_201_x.txt");
     let lines: String = (0..10_000).map(|n| format!("201,555{n:04}\n")).collect();
     std::fs::write(&path, lines.repeat(5)).expect("written");
     let mut phases = Vec::new();
-    let result = client.import(header(), &[path], |now| phases.push(now.phase())).await.expect("imported");
+    let result = client.import(header(), &[path], |progress| phases.push(progress.phase())).await.expect("imported");
     assert_eq!((result.processed, result.numbers), (50_000, 10_000));
     assert_eq!(fake.numbers("federal").len(), 10_000);
     assert!(phases.contains(&v1::ImportPhase::Staging));
 }
 
 #[tokio::test]
-async fn an_import_of_which_a_file_cannot_be_read_changes_nothing() {
-    let fake = Fake::founded();
+async fn import_with_unreadable_file_changes_nothing() {
+    let fake = FakeCluster::bootstrapped();
     let (address, _stop) = serve(&fake).await;
     let client = Client::new([address]).expect("an address");
-    let folder = tempfile::tempdir().expect("a folder");
-    let good = folder.path().join("2026-11-9_201_x.txt");
+    let dir = tempfile::tempdir().expect("a temp dir");
+    let good = dir.path().join("2026-11-9_201_x.txt");
     std::fs::write(&good, "201,5550100\n").expect("written");
-    let missing = folder.path().join("2026-11-9_202_x.txt");
+    let missing = dir.path().join("2026-11-9_202_x.txt");
     let outcome = client.import(header(), &[good.clone(), missing], |_| {}).await;
     assert!(matches!(outcome, Err(Error::File { .. })));
-    // A folder opens like a file, and cannot be read: by then the first file was sent.
-    let folder_as_file: PathBuf = folder.path().join("2026-11-9_203_x.txt");
-    std::fs::create_dir(&folder_as_file).expect("made");
-    let outcome = client.import(header(), &[good, folder_as_file], |_| {}).await;
+    // A directory opens like a file and fails only when it is read. By then, the first file has been sent.
+    let dir_as_file: PathBuf = dir.path().join("2026-11-9_203_x.txt");
+    std::fs::create_dir(&dir_as_file).expect("created");
+    let outcome = client.import(header(), &[good, dir_as_file], |_| {}).await;
     assert!(matches!(outcome, Err(Error::File { .. })));
     assert!(fake.numbers("federal").is_empty());
     assert!(fake.written().is_empty());
 }
 
 #[test]
-fn only_addresses_with_a_port_are_taken() {
+fn addresses_require_a_port() {
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let _entered = runtime.enter();
     assert!(matches!(Client::new(Vec::<String>::new()), Err(Error::NoRouter)));

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use axum::body::{Body, Bytes, to_bytes};
 use axum::http::{HeaderMap, Request};
-use dnc_cluster::testing::{Fake, clear, number};
+use dnc_cluster::testing::{FakeCluster, clear, number};
 use dnc_core::access::{Principal, Role};
 use dnc_core::catalog::Change;
-use dnc_core::failure::{Failure, Kind};
+use dnc_core::failure::{Failure, FailureKind};
 use dnc_core::registry::RegistryKind;
-use dnc_core::tenant::{DEFAULT_TENANT_ID, Terms};
-use dnc_pipeline::jwt::testing::{Signer, tokens};
+use dnc_core::tenant::{DEFAULT_TENANT_ID, ListTerms};
+use dnc_pipeline::jwt::testing::{Signer, verifier};
 use dnc_pipeline::{Api, Mode, Peer, Rejection, RequestHead, Ticket};
 use dnc_proto::v1::check_service_client::CheckServiceClient;
 use dnc_proto::{TENANT_DEFAULTED_KEY, TENANT_KEY, endpoint, v1};
@@ -34,7 +34,7 @@ const RULES: &str = "POST /api/v1/dnc/suppression/rules";
 
 /// A router that requires keys, in a cluster with the tenants `default`, `east` and `west`.
 struct Platform {
-    fake: Fake,
+    fake: FakeCluster,
     state: crate::services::Services,
     app: App,
     signer: Signer,
@@ -48,24 +48,24 @@ struct Reply {
     body: Value,
 }
 
-fn required() -> Options {
+fn auth_required() -> Options {
     Options { authentication: Mode::Required, ..Options::default() }
 }
 
 impl Platform {
     fn new(options: Options) -> Self {
-        let (fake, signer) = (Fake::upgraded(), Signer::new("login"));
+        let (fake, signer) = (FakeCluster::upgraded(), Signer::new("login"));
         for name in ["east", "west"] {
-            fake.change(Change::CreateTenant { name: name.into(), terms: Terms::everything() });
+            fake.change(Change::CreateTenant { name: name.into(), terms: ListTerms::everything() });
         }
-        fake.judge(number("3125550142"), clear("federal"));
-        let state = services(&fake, options, Some(tokens(&[&signer])));
+        fake.set_evaluation(number("3125550142"), clear("federal"));
+        let state = services(&fake, options, Some(verifier(&[&signer])));
         Self { app: state.rest(Arc::new(String::new)), fake, state, signer, peer: Arc::default() }
     }
 
     /// A key of a tenant, or a cluster-wide one for `*`.
     async fn key(&self, tenant: &str, role: Role) -> String {
-        let id = self.fake.known().catalog.tenant_named(tenant).map_or(DEFAULT_TENANT_ID, |tenant| tenant.id);
+        let id = self.fake.snapshot().catalog.tenant_named(tenant).map_or(DEFAULT_TENANT_ID, |tenant| tenant.id);
         let request = v1::CreateKeyRequest {
             name: "k".into(),
             role: role.to_string(),
@@ -81,8 +81,8 @@ impl Platform {
             .to_owned()
     }
 
-    async fn send(&self, key: &str, tenant: &str, line: &str, body: Value) -> Reply {
-        let (method, path) = line.split_once(' ').unwrap();
+    async fn send(&self, key: &str, tenant: &str, request_line: &str, body: Value) -> Reply {
+        let (method, path) = request_line.split_once(' ').unwrap();
         let mut request = Request::builder().method(method).uri(path).header("authorization", format!("Bearer {key}"));
         if !tenant.is_empty() {
             request = request.header(TENANT_KEY, tenant);
@@ -94,8 +94,8 @@ impl Platform {
         Reply { status: head.status.as_u16(), headers: head.headers, body }
     }
 
-    async fn status(&self, key: &str, tenant: &str, line: &str, body: Value) -> u16 {
-        self.send(key, tenant, line, body).await.status
+    async fn status(&self, key: &str, tenant: &str, request_line: &str, body: Value) -> u16 {
+        self.send(key, tenant, request_line, body).await.status
     }
 
     fn admit(&self, peer: &Peer, path: &str, key: Option<&str>, tenant: Option<&str>) -> Result<Ticket, Rejection> {
@@ -121,7 +121,7 @@ fn opt_out() -> Value {
 
 #[tokio::test]
 async fn clients_without_a_key_use_up_only_their_own_budget() {
-    let platform = Platform::new(Options { max_in_flight: 4, ..required() });
+    let platform = Platform::new(Options { max_in_flight: 4, ..auth_required() });
     let anonymous = |_| platform.admit(&Peer::default(), REFLECTION, None, Some("east")).ok();
     let held: Vec<Ticket> = (0..5_000).filter_map(anonymous).collect();
     assert!((1..=128).contains(&held.len()), "{}", held.len());
@@ -134,8 +134,8 @@ async fn clients_without_a_key_use_up_only_their_own_budget() {
 }
 
 #[tokio::test]
-async fn a_tenant_at_its_share_of_requests_or_memory_leaves_room_for_others_and_for_admins() {
-    let platform = Platform::new(Options { max_in_flight: 32, ..required() });
+async fn tenant_at_its_share_leaves_capacity_for_others_and_admins() {
+    let platform = Platform::new(Options { max_in_flight: 32, ..auth_required() });
     let [east, west, admin] = [
         platform.key("east", Role::Admin).await,
         platform.key("west", Role::Admin).await,
@@ -146,14 +146,14 @@ async fn a_tenant_at_its_share_of_requests_or_memory_leaves_room_for_others_and_
     assert_eq!(held.iter().filter(|ticket| ticket.reserve_memory(64 << 20).is_ok()).count(), 3);
     let other = platform.check_ticket(&west).unwrap();
     other.reserve_memory(64 << 20).unwrap();
-    assert_eq!(other.reserve_memory(129 << 20).unwrap_err().kind(), Kind::Invalid, "no retry would help");
+    assert_eq!(other.reserve_memory(129 << 20).unwrap_err().kind(), FailureKind::Invalid, "no retry would help");
     let _rest: Vec<Ticket> = std::iter::from_fn(|| platform.check_ticket(&west).ok()).collect();
     assert_eq!(platform.status(&admin, "", "GET /api/v1/dnc/tenants", Value::Null).await, 200);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn heavy_requests_of_one_tenant_run_one_at_a_time_and_do_not_hold_up_another_tenant() {
-    let platform = Platform::new(required());
+async fn heavy_requests_are_serialized_per_tenant() {
+    let platform = Platform::new(auth_required());
     let (east, west) = (platform.key("east", Role::Admin).await, platform.key("west", Role::Admin).await);
     let running = Arc::new(AtomicUsize::new(0));
     let (started, mut starts) = tokio::sync::mpsc::channel(3);
@@ -167,19 +167,19 @@ async fn heavy_requests_of_one_tenant_run_one_at_a_time_and_do_not_hold_up_anoth
             tokio::task::block_in_place(|| released.lock().unwrap().recv()).unwrap();
             running.fetch_sub(1, Ordering::SeqCst);
         };
-        tokio::spawn(async move { ticket.take_turns(work).await })
+        tokio::spawn(async move { ticket.run_cpu_limited(work).await })
     });
     for _ in &tasks {
         assert_eq!(starts.recv().await, Some(0));
-        platform.check_ticket(&west).unwrap().take_turns(async {}).await;
+        platform.check_ticket(&west).unwrap().run_cpu_limited(async {}).await;
         release.send(()).unwrap();
     }
     assert!(join_all(tasks).await.iter().all(Result::is_ok));
 }
 
 #[tokio::test]
-async fn a_full_router_evicts_anonymous_connections_first_and_then_those_of_the_tenant_with_most() {
-    let platform = Platform::new(Options { max_connections: 4, ..required() });
+async fn full_router_evicts_anonymous_connections_then_the_largest_tenant() {
+    let platform = Platform::new(Options { max_connections: 4, ..auth_required() });
     let (east, west) = (platform.key("east", Role::Reader).await, platform.key("west", Role::Reader).await);
     let connect = |key: Option<&str>| {
         let slot = platform.state.context.pipeline.admit_connection(None)?;
@@ -189,13 +189,13 @@ async fn a_full_router_evicts_anonymous_connections_first_and_then_those_of_the_
     let slots =
         [Some(&*east), None, Some(&east), Some(&east), Some(&west), Some(&west)].map(|key| connect(key).unwrap());
     assert_eq!(slots.each_ref().map(|slot| slot.evicted.is_cancelled()), [true, true, false, false, false, false]);
-    assert!(connect(None).is_none(), "nobody has more than half");
+    assert!(connect(None).is_none(), "no tenant has more than half");
 }
 
 #[tokio::test]
 async fn a_grpc_connection_that_never_authenticates_is_closed() {
     let (address, _stop) =
-        testing::serve_with(&Fake::upgraded(), true, Options { header_read_ms: 50, ..required() }).await;
+        testing::serve_with(&FakeCluster::upgraded(), true, Options { header_read_ms: 50, ..auth_required() }).await;
     let mut idle = tokio::net::TcpStream::connect(address).await.unwrap();
     assert!(tokio::time::timeout(Duration::from_secs(15), idle.read_to_end(&mut Vec::new())).await.is_ok());
 }
@@ -203,8 +203,8 @@ async fn a_grpc_connection_that_never_authenticates_is_closed() {
 #[tokio::test]
 async fn stalled_imports_and_subscriptions_of_one_tenant_leave_slots_for_another() {
     let events = dnc_events::EventOptions { max_subscribers: 8, ..Default::default() };
-    let platform = Platform::new(Options { events, ..required() });
-    let ids = ["east", "west"].map(|name| platform.fake.known().catalog.tenant_named(name).unwrap().id);
+    let platform = Platform::new(Options { events, ..auth_required() });
+    let ids = ["east", "west"].map(|name| platform.fake.snapshot().catalog.tenant_named(name).unwrap().id);
     let import = |tenant| {
         let stalled = futures::stream::pending::<Result<Bytes, _>>();
         Box::pin(platform.state.opt_outs.suppressions.import(tenant, dnc_optouts::suppress::Format::Csv, "", stalled))
@@ -223,7 +223,7 @@ async fn stalled_imports_and_subscriptions_of_one_tenant_leave_slots_for_another
 
 #[tokio::test]
 async fn a_body_of_empty_items_is_rejected_before_it_is_parsed() {
-    let platform = Platform::new(required());
+    let platform = Platform::new(auth_required());
     let key = platform.key("east", Role::Admin).await;
     let reply =
         platform.send(&key, "", "POST /api/v1/dnc/suppression/bulk", json!({"items": vec![json!({}); 300_000]})).await;
@@ -231,32 +231,33 @@ async fn a_body_of_empty_items_is_rejected_before_it_is_parsed() {
 }
 
 #[tokio::test]
-async fn only_cluster_wide_keys_concern_all_tenants() {
-    let platform = Platform::new(required());
-    let (of_default, wide) = (platform.key("default", Role::Admin).await, platform.key("*", Role::Compliance).await);
+async fn all_tenant_operations_require_a_cluster_wide_key() {
+    let platform = Platform::new(auth_required());
+    let (tenant_key, cluster_key) =
+        (platform.key("default", Role::Admin).await, platform.key("*", Role::Compliance).await);
     let rule = json!({"type": "area_code", "pattern": "976", "global": true});
-    assert_eq!(platform.status(&of_default, "", RULES, rule.clone()).await, 403);
-    let made = platform.send(&wide, "", RULES, rule).await;
-    assert!(!made.headers.contains_key(TENANT_DEFAULTED_KEY));
-    let remove = format!("DELETE /api/v1/dnc/suppression/rules/{}", made.body["id"].as_str().unwrap());
+    assert_eq!(platform.status(&tenant_key, "", RULES, rule.clone()).await, 403);
+    let created = platform.send(&cluster_key, "", RULES, rule).await;
+    assert!(!created.headers.contains_key(TENANT_DEFAULTED_KEY));
+    let remove = format!("DELETE /api/v1/dnc/suppression/rules/{}", created.body["id"].as_str().unwrap());
     let report = "GET /api/v1/dnc/reports/compliance?all_tenants=true&start_date=2026-03-01&end_date=2026-03-02";
-    for line in ["GET /api/v1/dnc/stats?all_tenants=true", report, &remove] {
-        assert_eq!(platform.status(&of_default, "", line, Value::Null).await, 403, "{line}");
-        assert!(platform.status(&wide, "", line, Value::Null).await < 300, "{line}");
+    for request_line in ["GET /api/v1/dnc/stats?all_tenants=true", report, &remove] {
+        assert_eq!(platform.status(&tenant_key, "", request_line, Value::Null).await, 403, "{request_line}");
+        assert!(platform.status(&cluster_key, "", request_line, Value::Null).await < 300, "{request_line}");
     }
 }
 
 #[tokio::test]
-async fn two_tenants_can_use_the_same_request_id_for_rules_and_each_can_repeat_it() {
-    let platform = Platform::new(required());
+async fn rule_request_ids_are_idempotent_per_tenant() {
+    let platform = Platform::new(auth_required());
     let (admin, request_id) = (platform.key("*", Role::Admin).await, "5d3c1f0a7b2e4c119a550e6f2b8d4c77");
     let mut ids = Vec::new();
     for (tenant, pattern) in [("east", "907"), ("west", "808"), ("east", "907"), ("west", "808")] {
-        let made = platform
+        let created = platform
             .send(&admin, tenant, RULES, json!({"type": "area_code", "pattern": pattern, "request_id": request_id}))
             .await;
-        assert_eq!((made.status, &made.body["pattern"]), (201, &json!(pattern)));
-        ids.push(made.body["id"].clone());
+        assert_eq!((created.status, &created.body["pattern"]), (201, &json!(pattern)));
+        ids.push(created.body["id"].clone());
     }
     assert!(ids[0] == request_id && ids[0] != ids[1] && ids[..2] == ids[2..], "{ids:?}");
     let reused = json!({"type": "area_code", "pattern": "406", "request_id": request_id});
@@ -265,9 +266,9 @@ async fn two_tenants_can_use_the_same_request_id_for_rules_and_each_can_repeat_i
 
 #[tokio::test]
 async fn an_operator_can_tighten_a_tenant_but_not_loosen_it_and_a_tenant_can_do_neither() {
-    let platform = Platform::new(required());
-    platform.fake.registry("plaintiffs", RegistryKind::Litigation);
-    let [operator, compliance, own] = [
+    let platform = Platform::new(auth_required());
+    platform.fake.create_registry("plaintiffs", RegistryKind::Litigation);
+    let [operator, compliance, tenant_key] = [
         platform.key("*", Role::Operator).await,
         platform.key("*", Role::Compliance).await,
         platform.key("east", Role::Admin).await,
@@ -275,35 +276,36 @@ async fn an_operator_can_tighten_a_tenant_but_not_loosen_it_and_a_tenant_can_do_
     let only_federal = json!({"holds": {"federal": "all"}});
     assert_eq!(platform.status(&operator, "", "PATCH /api/v1/dnc/tenants/east", only_federal.clone()).await, 403);
     for looser in [only_federal, json!({"add_declines": ["plaintiffs"]}), json!({"requires": {"federal": false}})] {
-        for key in [&operator, &own] {
+        for key in [&operator, &tenant_key] {
             assert_eq!(platform.status(key, "east", SETTINGS, looser.clone()).await, 403, "{looser}");
         }
         assert_eq!(platform.status(&compliance, "east", SETTINGS, looser.clone()).await, 200, "{looser}");
     }
     let tighter = json!({"holds": "everything", "requires": {"federal": true}});
-    assert_eq!(platform.status(&own, "", SETTINGS, tighter.clone()).await, 403);
+    assert_eq!(platform.status(&tenant_key, "", SETTINGS, tighter.clone()).await, 403);
     assert_eq!(platform.send(&operator, "east", SETTINGS, tighter).await.body["declines"], json!([]));
     let lax = json!({"name": "north", "requires": {"federal": false}});
     assert_eq!(platform.status(&operator, "", "POST /api/v1/dnc/tenants", lax).await, 403);
 }
 
 #[tokio::test]
-async fn a_patch_is_applied_whole_or_not_at_all() {
-    let platform = Platform::new(required());
-    let own = platform.key("east", Role::Compliance).await;
+async fn settings_patch_is_atomic() {
+    let platform = Platform::new(auth_required());
+    let tenant_key = platform.key("east", Role::Compliance).await;
     let patch =
         |audit| json!({"add_brands": ["Harbor Solar"], "rollout": {"federal": "shadow"}, "audit": audit, "edition": 1});
-    assert_eq!(platform.status(&own, "", SETTINGS, patch(json!({"keep_checks_days": 9}))).await, 409);
-    assert_eq!(platform.send(&own, "", "GET /api/v1/dnc/settings", Value::Null).await.body["brands"], json!([]));
+    assert_eq!(platform.status(&tenant_key, "", SETTINGS, patch(json!({"keep_checks_days": 9}))).await, 409);
+    assert_eq!(platform.send(&tenant_key, "", "GET /api/v1/dnc/settings", Value::Null).await.body["brands"], json!([]));
     for _ in 0..2 {
-        let now = platform.send(&own, "", SETTINGS, patch(json!({"keep_checks_days": 9, "shorten": true}))).await.body;
+        let settings =
+            platform.send(&tenant_key, "", SETTINGS, patch(json!({"keep_checks_days": 9, "shorten": true}))).await.body;
         assert_eq!(
-            (&now["edition"], &now["brands"], &now["rollout"]["federal"]),
+            (&settings["edition"], &settings["brands"], &settings["rollout"]["federal"]),
             (&json!(2), &json!(["Harbor Solar"]), &json!("shadow"))
         );
     }
-    assert_eq!(platform.status(&own, "", SETTINGS, json!({"add_brands": ["Ridge"], "edition": 1})).await, 409);
-    assert_eq!(platform.status(&own, "", SETTINGS, json!({"add_brands": ["N/A"]})).await, 400);
+    assert_eq!(platform.status(&tenant_key, "", SETTINGS, json!({"add_brands": ["Ridge"], "edition": 1})).await, 409);
+    assert_eq!(platform.status(&tenant_key, "", SETTINGS, json!({"add_brands": ["N/A"]})).await, 400);
 }
 
 #[tokio::test]
@@ -312,7 +314,7 @@ async fn only_an_admin_may_back_up_to_a_location_that_is_not_configured() {
     let [configured_url, other_url] =
         [&configured, &other].map(|directory| format!("file://{}", directory.path().display()));
     let backup = dnc_backup::BackupOptions { place: configured_url.clone(), ..Default::default() };
-    let platform = Platform::new(Options { backup, ..required() });
+    let platform = Platform::new(Options { backup, ..auth_required() });
     let (operator, admin) = (platform.key("*", Role::Operator).await, platform.key("*", Role::Admin).await);
     assert_eq!(platform.status(&operator, "", "POST /api/v1/cluster/backups", json!({"place": other_url})).await, 403);
     for (key, url, expected) in
@@ -327,10 +329,10 @@ async fn only_an_admin_may_back_up_to_a_location_that_is_not_configured() {
 
 #[tokio::test]
 async fn a_suspended_tenant_can_record_opt_outs_and_nothing_else() {
-    let platform = Platform::new(required());
+    let platform = Platform::new(auth_required());
     let (admin, east) = (platform.key("*", Role::Admin).await, platform.key("east", Role::Admin).await);
     assert_eq!(platform.status(&admin, "east", SETTINGS, json!({"suspended": "unpaid invoice"})).await, 200);
-    for (key, line, body, expected) in [
+    for (key, request_line, body, expected) in [
         (&east, CHECK_ROUTE, Value::Null, 403),
         (&admin, CHECK_ROUTE, Value::Null, 403),
         (&east, "GET /api/v1/dnc/keys", Value::Null, 403),
@@ -339,20 +341,20 @@ async fn a_suspended_tenant_can_record_opt_outs_and_nothing_else() {
         (&admin, SETTINGS, json!({"suspended": ""}), 200),
         (&east, CHECK_ROUTE, Value::Null, 200),
     ] {
-        assert_eq!(platform.status(key, "east", line, body).await, expected, "{line}");
+        assert_eq!(platform.status(key, "east", request_line, body).await, expected, "{request_line}");
     }
 }
 
 #[tokio::test]
-async fn responses_name_their_tenant_and_the_cluster_can_require_requests_to_name_it() {
-    let platform = Platform::new(required());
+async fn tenant_header_is_returned_and_can_be_required() {
+    let platform = Platform::new(auth_required());
     let (admin, west) = (platform.key("*", Role::Admin).await, platform.key("west", Role::Admin).await);
-    let named = |headers: &HeaderMap| {
+    let tenant_headers = |headers: &HeaderMap| {
         (headers[TENANT_KEY].to_str().unwrap().to_owned(), headers.contains_key(TENANT_DEFAULTED_KEY))
     };
     let cases = [(&admin, "", "default", true), (&admin, "east", "east", false), (&west, "", "west", false)];
     for shortcut in [true, false] {
-        let (address, _stop) = testing::serve_with(&platform.fake, true, Options { shortcut, ..required() }).await;
+        let (address, _stop) = testing::serve_with(&platform.fake, true, Options { shortcut, ..auth_required() }).await;
         let channel = Endpoint::from_shared(format!("http://{address}")).unwrap().connect().await.unwrap();
         for (key, tenant, name, is_defaulted) in cases {
             let mut request =
@@ -362,10 +364,10 @@ async fn responses_name_their_tenant_and_the_cluster_can_require_requests_to_nam
                 request.metadata_mut().insert(TENANT_KEY, tenant.parse().unwrap());
             }
             let response = CheckServiceClient::new(channel.clone()).check(request).await.unwrap();
-            assert_eq!(named(response.metadata().as_ref()), (name.into(), is_defaulted));
-            for line in [CHECK_ROUTE, "GET /api/v1/dnc/check/12", "GET /api/v1/dnc/settings"] {
+            assert_eq!(tenant_headers(response.metadata().as_ref()), (name.into(), is_defaulted));
+            for request_line in [CHECK_ROUTE, "GET /api/v1/dnc/check/12", "GET /api/v1/dnc/settings"] {
                 assert_eq!(
-                    named(&platform.send(key, tenant, line, Value::Null).await.headers),
+                    tenant_headers(&platform.send(key, tenant, request_line, Value::Null).await.headers),
                     (name.into(), is_defaulted)
                 );
             }
@@ -375,16 +377,16 @@ async fn responses_name_their_tenant_and_the_cluster_can_require_requests_to_nam
     assert_eq!(platform.status(&admin, "", SETTINGS, json!({"require_tenant": true})).await, 200);
     assert_eq!(platform.status(&admin, "", CHECK_ROUTE, Value::Null).await, 400);
     assert_eq!(platform.status(&admin, "", "POST /api/v1/dnc/suppression", opt_out()).await, 400);
-    for (key, tenant, line) in
+    for (key, tenant, request_line) in
         [(&admin, "default", CHECK_ROUTE), (&west, "", CHECK_ROUTE), (&admin, "", "GET /api/v1/dnc/tenants")]
     {
-        assert_eq!(platform.status(key, tenant, line, Value::Null).await, 200, "{line}");
+        assert_eq!(platform.status(key, tenant, request_line, Value::Null).await, 200, "{request_line}");
     }
 }
 
 #[tokio::test]
 async fn a_token_is_served_only_for_a_tenant_that_it_names() {
-    let platform = Platform::new(required());
+    let platform = Platform::new(auth_required());
     let token = |tenants: Value| {
         let exp = dnc_clock::now_ms() / 1_000 + 600;
         platform
@@ -393,7 +395,7 @@ async fn a_token_is_served_only_for_a_tenant_that_it_names() {
     };
     let (both, one, none) =
         (token(json!(["/east", "west", "staff"])), token(json!({"west": {}, "staff": {}})), token(Value::Null));
-    for (token, named, expected) in [
+    for (token, requested, expected) in [
         (&both, "east", Some("east")),
         (&both, "west", Some("west")),
         (&both, "default", None),
@@ -402,15 +404,15 @@ async fn a_token_is_served_only_for_a_tenant_that_it_names() {
         (&one, "east", None),
         (&none, "", None),
     ] {
-        let reply = platform.send(token, named, CHECK_ROUTE, Value::Null).await;
+        let reply = platform.send(token, requested, CHECK_ROUTE, Value::Null).await;
         let served = reply.headers.get(TENANT_KEY).map(|name| name.to_str().unwrap());
-        assert_eq!((reply.status, served), (if expected.is_some() { 200 } else { 403 }, expected), "{named}");
+        assert_eq!((reply.status, served), (if expected.is_some() { 200 } else { 403 }, expected), "{requested}");
     }
 }
 
 #[tokio::test]
 async fn direct_dispatch_and_the_router_give_the_same_responses() {
-    let platform = Platform::new(required());
+    let platform = Platform::new(auth_required());
     let key = platform.key("east", Role::Telephony).await;
     for route in ["check", "gate"] {
         for (phone, query) in [
@@ -421,7 +423,7 @@ async fn direct_dispatch_and_the_router_give_the_same_responses() {
             ("3125550142", "?x=1"),
         ] {
             let mut replies = Vec::new();
-            // A trailing slash goes through the router.
+            // A path with a trailing slash goes through axum's router.
             for slash in ["", "/"] {
                 let mut reply = platform
                     .send(&key, "", &format!("GET /api/v1/dnc/{route}/{phone}{slash}{query}"), Value::Null)

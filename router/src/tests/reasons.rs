@@ -5,8 +5,8 @@ use std::sync::Arc;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
 use dnc_client::Client;
-use dnc_cluster::testing::Fake;
-use dnc_core::failure::Invalid;
+use dnc_cluster::testing::FakeCluster;
+use dnc_core::failure::InvalidField;
 use dnc_proto::v1;
 use serde_json::{Value, json};
 use tonic_types::StatusExt;
@@ -14,7 +14,7 @@ use tonic_types::StatusExt;
 use crate::Options;
 use crate::testing::{Oneshot, serve, services};
 
-async fn upload(fake: &Fake, path: &str, file: impl Into<Body>) -> Value {
+async fn upload(fake: &FakeCluster, path: &str, file: impl Into<Body>) -> Value {
     let request = Request::post(format!("/api/v1/dnc/{path}")).header("content-type", "application/octet-stream");
     let app = services(fake, Options::default(), None).rest(Arc::new(String::new));
     let response = app.oneshot(request.body(file.into()).unwrap()).await;
@@ -70,7 +70,7 @@ async fn a_rejected_file_has_a_reason_and_typed_parameters_and_names_no_flag() {
         ),
         ("calls/upload", "to,time\n2015550100,2026-01-05 10:00\n", "time_zone_missing", json!({}), "time_zone="),
     ] {
-        let problem = upload(&Fake::upgraded(), path, file).await;
+        let problem = upload(&FakeCluster::upgraded(), path, file).await;
         assert_eq!((&problem["reason"], &problem["params"]), (&json!(reason), &params), "{problem}");
         let has_advice = |field: &str| problem[field].as_str().unwrap().contains(advice);
         assert!(has_advice("detail") && !has_advice("message") && !problem.to_string().contains("--"), "{problem}");
@@ -80,7 +80,7 @@ async fn a_rejected_file_has_a_reason_and_typed_parameters_and_names_no_flag() {
 #[tokio::test]
 async fn a_rejected_row_has_rest_advice_only_in_its_error() {
     let file = "phone,purchase_date,expires_at\n2012000000,2026-01-01,2026-02-01T00:00:00Z\n";
-    let result = upload(&Fake::upgraded(), "exemptions/upload?source=crm&granted_by=a&dry_run=true", file).await;
+    let result = upload(&FakeCluster::upgraded(), "exemptions/upload?source=crm&granted_by=a&dry_run=true", file).await;
     let has_advice = |field: &str| result["lines"][0][field].to_string().contains("replace=true");
     assert!(has_advice("error") && !has_advice("diagnostic"), "{result}");
     assert_eq!(result["lines"][0]["diagnostic"]["code"], "exemption_expired");
@@ -88,7 +88,7 @@ async fn a_rejected_row_has_rest_advice_only_in_its_error() {
 
 #[tokio::test]
 async fn selecting_the_phone_column_of_a_removal_file_warns_that_its_flags_are_ignored() {
-    let (fake, file) = (Fake::upgraded(), "Kunde,Do Not Call\n2015590001,no\n2015590002,yes\n");
+    let (fake, file) = (FakeCluster::upgraded(), "Kunde,Do Not Call\n2015590001,no\n2015590002,yes\n");
     let path = "suppression/upload-removals?reason=a&removed_by=a&dry_run=true";
     let problem = upload(&fake, path, file).await;
     assert!(problem["detail"].as_str().unwrap().contains("ignores flag and status columns"), "{problem}");
@@ -99,18 +99,18 @@ async fn selecting_the_phone_column_of_a_removal_file_warns_that_its_flags_are_i
 #[tokio::test]
 async fn an_opt_out_file_with_an_action_column_gets_no_advice_about_lists() {
     let file = "phone,action\n2015560001,add\n2015560002,delete\n";
-    let problem = upload(&Fake::upgraded(), "suppression/upload?reason=a&added_by=a", file).await;
+    let problem = upload(&FakeCluster::upgraded(), "suppression/upload?reason=a&added_by=a", file).await;
     assert_eq!(problem["reason"], "action_column", "{problem}");
 }
 
 #[tokio::test]
 async fn a_missing_parameter_is_named() {
-    assert_eq!(upload(&Fake::upgraded(), "import", "").await["params"], json!({"field": "registry"}));
+    assert_eq!(upload(&FakeCluster::upgraded(), "import", "").await["params"], json!({"field": "registry"}));
 }
 
 #[tokio::test]
-async fn a_list_that_may_be_cut_off_has_the_codes_that_the_console_guards_on() {
-    let (fake, today) = (Fake::upgraded(), dnc_clock::today());
+async fn possibly_truncated_list_has_the_codes_that_the_console_checks() {
+    let (fake, today) = (FakeCluster::upgraded(), dnc_clock::today());
     let path = |registry| {
         format!(
             "import?registry={registry}&file_name=a.txt&covers=201&list_date={today}&dry_run=true&max_bad_lines=999"
@@ -130,7 +130,7 @@ async fn a_list_that_may_be_cut_off_has_the_codes_that_the_console_guards_on() {
 
 #[tokio::test]
 async fn a_grpc_error_has_its_reason_for_our_client_and_for_standard_ones() {
-    let (address, _stop) = serve(&Fake::upgraded(), true).await;
+    let (address, _stop) = serve(&FakeCluster::upgraded(), true).await;
     let client = Client::new([format!("http://{address}")]).unwrap();
     let error =
         client.create_tenant(v1::CreateTenantRequest { name: "A B".into(), ..Default::default() }).await.unwrap_err();
@@ -142,7 +142,7 @@ async fn a_grpc_error_has_its_reason_for_our_client_and_for_standard_ones() {
 #[test]
 fn a_long_error_keeps_its_end_and_fits_a_standard_clients_limit() {
     let mut trailers = axum::http::HeaderMap::new();
-    let status = dnc_api::grpc::status(&Invalid::new("items", "a b ".repeat(9_000) + "WARNING"));
+    let status = dnc_api::grpc::status(&InvalidField::new("items", "a b ".repeat(9_000) + "WARNING"));
     assert!(status.message().ends_with("WARNING"));
     status.add_header(&mut trailers).unwrap();
     assert!(trailers.values().map(|value| value.len()).sum::<usize>() < 7_500);

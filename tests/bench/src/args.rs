@@ -3,29 +3,30 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::ours::Kind;
+use crate::cluster::EntryKind;
 
-/// What else can be measured.
+/// The benchmarks other than the default comparison.
 #[derive(clap::Subcommand)]
-pub enum Other {
-    /// What thousands of subscribers to events cost, how soon they hear, and that none misses one when its router is killed
+pub enum BenchCommand {
+    /// Measure the cost and latency of thousands of event subscribers, and verify that killing their router loses no
+    /// event
     Events(EventsArgs),
-    /// How the cost of a check, memory and imports grow with the numbers, and with the nodes
+    /// Measure how check cost, memory and import time grow with the list size and the node count
     Growth(GrowthArgs),
     /// Compare the Redis and SIP listeners with Valkey and Kamailio, and time the scrub URL
     Listeners(ListenersArgs),
-    /// The life of the whole national registry on three replicas: lists, changes, restarts, a lost node
+    /// Time imports, a restart and a node rebuild with a full-size national registry on three replicas
     National(NationalArgs),
-    /// What a company's own opt-outs or exemptions cost, ever more of them: adding, finding, checking, keeping
+    /// Measure adding, searching, checking and storing a growing number of opt-outs or exemptions
     OptOuts(OptOutsArgs),
-    /// What a second core, node and router bring, each process in a network namespace; needs root
+    /// Measure the gain from a second core, node or router, with each process in a network namespace (requires root)
     Scaling(ScalingArgs),
 }
 
-/// Who subscribes.
+/// Arguments of `dnc-bench events`.
 #[derive(clap::Args)]
 pub struct EventsArgs {
-    /// How many
+    /// Number of subscribers
     #[arg(long, value_name = "N", default_value_t = 5_000, value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(1..=5_000))]
     pub subscribers: usize,
 }
@@ -45,10 +46,10 @@ pub struct ListenersArgs {
     /// Calls for each SIP measurement in each round
     #[arg(long, value_name = "N", default_value_t = 20_000, value_parser = clap::value_parser!(u32).range(100..=1_000_000))]
     pub calls: u32,
-    /// Core of the servers
+    /// CPU core for the servers
     #[arg(long, value_name = "CORE", default_value_t = 1)]
     pub server_core: usize,
-    /// Core of the load
+    /// CPU core for the load generator
     #[arg(long, value_name = "CORE", default_value_t = 0)]
     pub load_core: usize,
     /// Markdown file with a section for the table, between the lines `<!-- listeners -->` and `<!-- /listeners -->`
@@ -56,7 +57,7 @@ pub struct ListenersArgs {
     pub markdown: Option<PathBuf>,
 }
 
-/// How layouts of a cluster are compared.
+/// Arguments of `dnc-bench scaling`.
 #[derive(clap::Args)]
 pub struct ScalingArgs {
     /// How many numbers are listed
@@ -65,7 +66,7 @@ pub struct ScalingArgs {
     /// Rounds; figures are their medians
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=101))]
     pub rounds: u32,
-    /// How long each work is measured in each round, seconds
+    /// Seconds for each workload in each round
     #[arg(long, value_name = "T", default_value_t = 2.0)]
     pub seconds: f64,
     /// Markdown file with a section for the table, between the lines `<!-- scaling -->` and `<!-- /scaling -->`
@@ -73,10 +74,10 @@ pub struct ScalingArgs {
     pub markdown: Option<PathBuf>,
 }
 
-/// What is measured of growth.
+/// Arguments of `dnc-bench growth`.
 #[derive(clap::Args)]
 pub struct GrowthArgs {
-    /// How many numbers, one after the other, on three nodes
+    /// List sizes to measure, each on 3 nodes
     #[arg(
         long,
         value_name = "N",
@@ -84,10 +85,10 @@ pub struct GrowthArgs {
         default_value = "1000000,10000000,50000000,100000000,258500000"
     )]
     pub sizes: Vec<u64>,
-    /// How many nodes, one after the other, with ten million numbers
+    /// Node counts to measure, each with 10 million numbers
     #[arg(long, value_name = "N", value_delimiter = ',', default_value = "1,2,3,4,5,6")]
     pub nodes: Vec<usize>,
-    /// How long each work is measured, seconds
+    /// Seconds for each workload
     #[arg(long, value_name = "T", default_value_t = 5.0)]
     pub seconds: f64,
     /// File for the figures, as JSON
@@ -101,7 +102,7 @@ pub struct GrowthArgs {
     pub markdown: Option<PathBuf>,
 }
 
-/// What the life of a list is measured with.
+/// Arguments of `dnc-bench national`.
 #[derive(clap::Args)]
 pub struct NationalArgs {
     /// How many numbers are listed
@@ -112,13 +113,13 @@ pub struct NationalArgs {
     pub markdown: Option<PathBuf>,
 }
 
-/// What is measured of opt-outs.
+/// Arguments of `dnc-bench opt-outs`.
 #[derive(clap::Args)]
 pub struct OptOutsArgs {
-    /// What is entered
-    #[arg(long, value_enum, default_value_t = Kind::OptOuts)]
-    pub kind: Kind,
-    /// How many of them, ever more in one cluster
+    /// Kind of entry to add
+    #[arg(long, value_enum, default_value_t = EntryKind::OptOuts)]
+    pub kind: EntryKind,
+    /// Entry counts at which to measure one growing cluster, in ascending order
     #[arg(long, value_name = "N", value_delimiter = ',', default_value = "10000,100000,1000000,3000000,10000000")]
     pub sizes: Vec<u64>,
     /// File for the plot
@@ -133,13 +134,13 @@ pub struct OptOutsArgs {
 #[derive(clap::Parser)]
 #[command(name = "dnc-bench", max_term_width = 100, args_override_self = true, args_conflicts_with_subcommands = true)]
 pub struct Args {
-    /// Measures something else instead.
+    /// A benchmark to run instead of the comparison.
     #[command(subcommand)]
-    pub other: Option<Other>,
+    pub command: Option<BenchCommand>,
     /// How many numbers are listed.
     #[arg(long, value_name = "N", default_value_t = 10_000_000)]
     pub numbers: u64,
-    /// Seed of the list and of what is asked.
+    /// Seed for the list and the queries.
     #[arg(long, value_name = "S", default_value_t = 1)]
     pub seed: u64,
     /// Rounds; figures are their medians.
@@ -169,10 +170,10 @@ pub struct Args {
     /// Opt-outs in the setups that have them.
     #[arg(long, value_name = "N", default_value_t = 1_000_000)]
     pub opt_outs: usize,
-    /// Core of the servers.
+    /// CPU core for the servers.
     #[arg(long, value_name = "CORE", default_value_t = 1)]
     pub server_core: usize,
-    /// Core of the load.
+    /// CPU core for the load generator.
     #[arg(long, value_name = "CORE", default_value_t = 0)]
     pub load_core: usize,
     /// Workloads to measure (default: all): rest_check, rest_gate, packed_bulk, stream, unary, unary_frames, grpc_gate, json_bulk, idle.
@@ -190,7 +191,7 @@ pub struct Args {
     /// Markdown file with a section for the table, between the lines `<!-- bench-compare -->` and `<!-- /bench-compare -->`.
     #[arg(long, value_name = "FILE")]
     pub markdown: Option<PathBuf>,
-    /// A word on what else the machine did, for the report.
+    /// A note for the report, such as what else was running on the machine.
     #[arg(long, value_name = "TEXT", default_value = "")]
     pub note: String,
 }
@@ -198,7 +199,7 @@ pub struct Args {
 // === impl Args ===
 
 impl Args {
-    /// How long each work is measured in each round.
+    /// How long each workload is measured in each round.
     pub fn window(&self) -> Duration {
         Duration::from_secs_f64(self.seconds.clamp(0.1, 600.0))
     }

@@ -1,5 +1,5 @@
-//! Thousands of subscribers with TLS and keys: what they cost a router, how soon they hear of an opt-out, and that none misses one when
-//! their router is killed.
+//! Benchmarks thousands of event subscribers that use TLS and API keys. Measures their cost to a router and the
+//! delivery latency of opt-out events, and verifies that no event is lost when the router is killed.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use dnc_client::Client;
 use dnc_proto::v1::AddSuppressionRequest;
-use dnc_tests::cluster::{Cluster, Contact, Guarded, Size, Subscriber};
+use dnc_tests::cluster::{AuthenticatedEnv, Cluster, ClusterSize, RouterEndpoint, Subscriber};
 use futures::{StreamExt, TryStreamExt, stream};
 use serde_json::json;
 use tokio::sync::{mpsc, watch};
@@ -17,146 +17,153 @@ use tokio::time::{Instant, interval, sleep, timeout};
 use crate::args::EventsArgs;
 use crate::report::{self, thousands};
 
-/// Area codes that numbers are of.
-const AREAS: usize = 50;
-/// Subscribers whose idleness is measured, and for so long: two pings and four bookmarks.
-const IDLE: (usize, Duration) = (1_000, Duration::from_secs(60));
-/// Opt-outs of each half of the run, and the time between two.
-const OPT_OUTS: usize = 1_000;
-const EVERY: Duration = Duration::from_millis(20);
-/// For so long some subscriber must hear something, while any lacks an event.
-const LIMIT: Duration = Duration::from_secs(60);
+/// The number of area codes that the opt-outs are spread over.
+const AREA_CODE_COUNT: usize = 50;
+/// The subscriber count and duration of the idle measurement. The duration spans 2 pings and 4 bookmarks.
+const IDLE_MEASUREMENT: (usize, Duration) = (1_000, Duration::from_secs(60));
+/// The run has 2 phases: steady state, then a router failure.
+const OPT_OUTS_PER_PHASE: usize = 1_000;
+const OPT_OUT_INTERVAL: Duration = Duration::from_millis(20);
+/// The longest wait for the next delivery while events are still missing.
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A subscriber has heard of the opt-out of this id.
-type Heard = (usize, String, Instant);
+/// A received event: the subscriber's index, the opt-out's ID and the arrival time.
+type Delivery = (usize, String, Instant);
 
-/// One that is acknowledged.
+/// An acknowledged opt-out.
 struct OptOut {
     number: String,
-    asked: Instant,
-    acknowledged: Instant,
+    requested_at: Instant,
+    acknowledged_at: Instant,
 }
 
-/// One of ten reads nothing until the end.
+/// Every 10th subscriber reads nothing until all opt-outs have been added.
 fn is_slow(subscriber: usize) -> bool {
     subscriber.is_multiple_of(10)
 }
 
-/// How the numbers begin that a subscriber wants: slow ones a whole area, the others a hundredth of one.
+/// The phone number prefix that a subscriber filters on: a whole area code if it is slow, otherwise 1% of the numbers
+/// used in one.
 fn prefix(subscriber: usize) -> String {
     match is_slow(subscriber) {
-        true => format!("+1{}", 301 + subscriber / 10 % AREAS),
-        false => format!("+1{}555{:02}", 301 + subscriber / 100 % AREAS, subscriber % 100),
+        true => format!("+1{}", 301 + subscriber / 10 % AREA_CODE_COUNT),
+        false => format!("+1{}555{:02}", 301 + subscriber / 100 % AREA_CODE_COUNT, subscriber % 100),
     }
 }
 
-/// Measures, and reports.
+/// Runs the benchmark and prints the results.
 pub async fn run(args: &EventsArgs) -> Result<()> {
-    let mut cluster = Cluster::start_in(Size { meta: 1, nodes: 3, routers: 2 }, &mut Guarded::new()?).await?;
+    let mut cluster =
+        Cluster::start_in(ClusterSize { meta: 1, nodes: 3, routers: 2 }, &mut AuthenticatedEnv::new()?).await?;
     cluster.use_catalog_key().await?;
-    let client = Contact::client(&cluster.contacts()[1..])?;
-    let (heard, mut hearing) = mpsc::channel(1 << 17);
-    let (is_over, mut tasks) = (watch::Sender::new(false), JoinSet::new());
-    let mut subscribe = async |cluster: &Cluster, some: std::ops::Range<usize>| -> Result<()> {
-        let subscribed = stream::iter(some).map(async |at| {
-            // One of ten is a pattern that says more than how a number begins.
-            let pattern = format!(r"^\{}{}", prefix(at), if at % 10 == 1 { r"\d{2}$" } else { "" });
+    let client = RouterEndpoint::client(&cluster.router_endpoints()[1..])?;
+    let (delivery_tx, mut delivery_rx) = mpsc::channel(1 << 17);
+    let (writes_done, mut tasks) = (watch::Sender::new(false), JoinSet::new());
+    let mut subscribe = async |cluster: &Cluster, indexes: std::ops::Range<usize>| -> Result<()> {
+        let subscribed = stream::iter(indexes).map(async |index| {
+            // Every 10th pattern is more than a plain prefix.
+            let pattern = format!(r"^\{}{}", prefix(index), if index % 10 == 1 { r"\d{2}$" } else { "" });
             let mut subscriber = cluster.subscriber(json!({ "phone_patterns": [pattern] }));
-            subscriber.subscribe().await.map(|()| (at, subscriber))
+            subscriber.subscribe().await.map(|()| (index, subscriber))
         });
         let mut subscribed = std::pin::pin!(subscribed.buffer_unordered(16));
-        while let Some((at, subscriber)) = subscribed.try_next().await? {
-            tasks.spawn(listen(at, subscriber, heard.clone(), is_over.subscribe()));
+        while let Some((index, subscriber)) = subscribed.try_next().await? {
+            tasks.spawn(listen(index, subscriber, delivery_tx.clone(), writes_done.subscribe()));
         }
         Ok(())
     };
-    let (idle, all) = (IDLE.0.min(args.subscribers), args.subscribers);
-    let memory = cluster.routers[0].memory()?.0;
+    let (idle, total) = (IDLE_MEASUREMENT.0.min(args.subscribers), args.subscribers);
+    let memory_before = cluster.routers[0].memory()?.0;
     subscribe(&cluster, 0..idle).await?;
-    let busy = cluster.routers[0].cpu_time()?;
-    sleep(IDLE.1).await;
-    let share = (cluster.routers[0].cpu_time()? - busy).as_secs_f64() / IDLE.1.as_secs_f64();
-    subscribe(&cluster, idle..all).await?;
-    let calm = opt_out(&client, 0..OPT_OUTS).await?;
-    let each = cluster.routers[0].memory()?.0.saturating_sub(memory) / all as u64;
-    let mut rough = opt_out(&client, OPT_OUTS..OPT_OUTS * 11 / 10).await?;
+    let cpu_before = cluster.routers[0].cpu_time()?;
+    sleep(IDLE_MEASUREMENT.1).await;
+    let idle_cpu_share = (cluster.routers[0].cpu_time()? - cpu_before).as_secs_f64() / IDLE_MEASUREMENT.1.as_secs_f64();
+    subscribe(&cluster, idle..total).await?;
+    let steady_opt_outs = add_opt_outs(&client, 0..OPT_OUTS_PER_PHASE).await?;
+    let bytes_per_subscriber = cluster.routers[0].memory()?.0.saturating_sub(memory_before) / total as u64;
+    let mut failover_opt_outs = add_opt_outs(&client, OPT_OUTS_PER_PHASE..OPT_OUTS_PER_PHASE * 11 / 10).await?;
     cluster.routers[0].kill9()?;
-    rough.extend(opt_out(&client, OPT_OUTS * 11 / 10..2 * OPT_OUTS).await?);
-    is_over.send_replace(true);
+    failover_opt_outs.extend(add_opt_outs(&client, OPT_OUTS_PER_PHASE * 11 / 10..2 * OPT_OUTS_PER_PHASE).await?);
+    writes_done.send_replace(true);
 
-    let mut due = HashSet::new();
-    for (at, prefix) in (0..all).map(|at| (at, prefix(at))) {
-        due.extend(
-            calm.iter()
-                .chain(&rough)
-                .filter(|(_, one)| one.number.starts_with(&prefix))
-                .map(|(id, _)| (at, id.clone())),
+    let mut expected = HashSet::new();
+    for (index, prefix) in (0..total).map(|index| (index, prefix(index))) {
+        expected.extend(
+            steady_opt_outs
+                .iter()
+                .chain(&failover_opt_outs)
+                .filter(|(_, entry)| entry.number.starts_with(&prefix))
+                .map(|(id, _)| (index, id.clone())),
         );
     }
-    let (mut lacking, mut twice, mut since_asked, mut since_acknowledged) = (due.clone(), 0, Vec::new(), Vec::new());
-    while !lacking.is_empty() {
-        if let Some(ended) = tasks.try_join_next() {
-            ended??;
+    let (mut missing, mut duplicates, mut since_request, mut since_acknowledged) =
+        (expected.clone(), 0, Vec::new(), Vec::new());
+    while !missing.is_empty() {
+        if let Some(task_result) = tasks.try_join_next() {
+            task_result??;
         }
-        let next = timeout(LIMIT, hearing.recv()).await.ok().flatten();
-        let (at, id, when): Heard = next.with_context(|| format!("{} events were lost", lacking.len()))?;
-        let (made, delivery) = (calm.get(&id).filter(|_| !is_slow(at)), (at, id));
-        ensure!(due.contains(&delivery), "a subscriber got an event that it did not want");
-        if !lacking.remove(&delivery) {
-            twice += 1;
-        } else if let Some(made) = made {
-            since_asked.push(when - made.asked);
-            since_acknowledged.push(when.saturating_duration_since(made.acknowledged));
+        let next = timeout(DELIVERY_TIMEOUT, delivery_rx.recv()).await.ok().flatten();
+        let (index, id, received_at): Delivery = next.with_context(|| format!("{} events were lost", missing.len()))?;
+        let (sample, delivery) = (steady_opt_outs.get(&id).filter(|_| !is_slow(index)), (index, id));
+        ensure!(expected.contains(&delivery), "a subscriber received an event that does not match its filter");
+        if !missing.remove(&delivery) {
+            duplicates += 1;
+        } else if let Some(sample) = sample {
+            since_request.push(received_at - sample.requested_at);
+            since_acknowledged.push(received_at.saturating_duration_since(sample.acknowledged_at));
         }
     }
     drop(tasks);
     cluster.passed()?;
-    let [all, idle, due] = [all, idle, due.len()].map(|count| thousands(count as f64));
+    let [total, idle, expected] = [total, idle, expected.len()].map(|count| thousands(count as f64));
     report::print(&format!(
-        "{}\n\n| what | measured |\n| --- | --- |\n\
-         | {all} subscribers on one router, a tenth of them slow; it is killed | {due} events due, none lost, {twice} came twice |\n\
+        "{}\n\n| measurement | result |\n| --- | --- |\n\
+         | {total} subscribers on one router, 10% of them slow; the router is killed | {expected} events expected, none lost, {duplicates} duplicates |\n\
          | from the request of an opt-out to its subscriber | {} |\n| from its acknowledgement | {} |\n\
-         | the router's memory | {:.1} kB a subscriber |\n| {idle} idle subscribers | {:.1} % of a core, with all else that the router does |\n",
-        report::circumstances(),
-        percentiles(since_asked),
+         | the router's memory | {:.1} kB per subscriber |\n| {idle} idle subscribers | {:.1} % of a core, including the router's other work |\n",
+        report::describe_run(),
+        percentiles(since_request),
         percentiles(since_acknowledged),
-        each as f64 / 1e3,
-        share * 100.0,
+        bytes_per_subscriber as f64 / 1e3,
+        idle_cpu_share * 100.0,
     ));
     Ok(())
 }
 
 async fn listen(
-    at: usize,
+    index: usize,
     mut subscriber: Subscriber,
-    heard: mpsc::Sender<Heard>,
-    mut is_over: watch::Receiver<bool>,
+    delivery_tx: mpsc::Sender<Delivery>,
+    mut writes_done: watch::Receiver<bool>,
 ) -> Result<()> {
-    is_over.wait_for(|is_over| *is_over || !is_slow(at)).await?;
+    writes_done.wait_for(|writes_done| *writes_done || !is_slow(index)).await?;
     loop {
         let event = subscriber.next().await?;
-        let id = event["data"]["suppression_id"].as_str().with_context(|| format!("no opt-out: {event}"))?;
-        heard.try_send((at, id.into(), Instant::now()))?;
+        let id = event["data"]["suppression_id"].as_str().with_context(|| format!("not an opt-out event: {event}"))?;
+        delivery_tx.try_send((index, id.into(), Instant::now()))?;
     }
 }
 
-/// Adds some, one after the other; by their ids.
-async fn opt_out(client: &Client, some: std::ops::Range<usize>) -> Result<HashMap<String, OptOut>> {
-    let (mut made, mut turns) = (HashMap::new(), interval(EVERY));
-    for at in some {
-        turns.tick().await;
-        let (number, asked) = (format!("+1{}555{:04}", 301 + at % AREAS, at * 7_919 % 10_000), Instant::now());
+/// Adds one opt-out per index, sequentially, and returns them by ID.
+async fn add_opt_outs(client: &Client, indexes: std::ops::Range<usize>) -> Result<HashMap<String, OptOut>> {
+    let (mut opt_outs, mut ticker) = (HashMap::new(), interval(OPT_OUT_INTERVAL));
+    for index in indexes {
+        ticker.tick().await;
+        let (number, requested_at) =
+            (format!("+1{}555{:04}", 301 + index % AREA_CODE_COUNT, index * 7_919 % 10_000), Instant::now());
         let (phone_number, reason, added_by) = (number.clone(), "asked".into(), "bench".into());
         let added = client
             .add_suppression(AddSuppressionRequest { phone_number, reason, added_by, ..Default::default() })
             .await?;
-        made.insert(added.suppression_id, OptOut { number, asked, acknowledged: Instant::now() });
+        opt_outs.insert(added.suppression_id, OptOut { number, requested_at, acknowledged_at: Instant::now() });
     }
-    Ok(made)
+    Ok(opt_outs)
 }
 
-fn percentiles(mut times: Vec<Duration>) -> String {
-    times.sort_unstable();
-    let at = |percent: usize| times.get(times.len() * percent / 100).map_or(f64::NAN, |time| time.as_secs_f64() * 1e3);
-    format!("p50 {:.1} ms, p99 {:.1} ms", at(50), at(99))
+fn percentiles(mut latencies: Vec<Duration>) -> String {
+    latencies.sort_unstable();
+    let percentile_ms = |percent: usize| {
+        latencies.get(latencies.len() * percent / 100).map_or(f64::NAN, |time| time.as_secs_f64() * 1e3)
+    };
+    format!("p50 {:.1} ms, p99 {:.1} ms", percentile_ms(50), percentile_ms(99))
 }

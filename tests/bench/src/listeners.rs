@@ -7,34 +7,33 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use dnc_core::generate::NationalList;
 use dnc_load::Query;
-use dnc_tests::cluster::{Loopback, Place, Places, Victim};
+use dnc_tests::cluster::{ClusterEnv, Loopback, Placement, ProcessRef};
 use dnc_tests::ports;
 use dnc_tests::process::Role;
 
 use crate::args::ListenersArgs;
-use crate::drawn::Drawn;
+use crate::cluster::BenchCluster;
 use crate::measure::median;
-use crate::ours::Ours;
-use crate::redis::{self, Flavor, How, Redis};
+use crate::queries::QueryPool;
+use crate::redis::{self, Flavor, LookupMode, Redis};
 use crate::report::{self, thousands};
 use crate::sip::{self, Kamailio};
 use crate::{lists, pin};
 
 const SEED: u64 = 1;
-/// Numbers in one scrub request.
-const SCRUBBED: usize = 50_000;
+const NUMBERS_PER_SCRUB: usize = 50_000;
 /// Each row's title, its load, and the ratio to the peer that it should reach.
 const ROWS: [(&str, Load, f64); 4] = [
-    ("`SISMEMBER`, 64 connections", Load::Redis(64, How::Each(1)), 0.9),
-    ("`SISMEMBER`, pipelined 100 deep", Load::Redis(64, How::Each(100)), 2.5),
-    ("`SMISMEMBER` of 1,000", Load::Redis(8, How::Many(1_000)), 4.0),
+    ("`SISMEMBER`, 64 connections", Load::Redis(64, LookupMode::Pipelined(1)), 0.9),
+    ("`SISMEMBER`, pipelined 100 deep", Load::Redis(64, LookupMode::Pipelined(100)), 2.5),
+    ("`SMISMEMBER` of 1,000", Load::Redis(8, LookupMode::Batch(1_000)), 4.0),
     ("SIP redirect, SIPp", Load::Sip, 0.7),
 ];
 
 #[derive(Clone, Copy)]
 enum Load {
     /// The number of connections, and what each sends.
-    Redis(usize, How),
+    Redis(usize, LookupMode),
     Sip,
 }
 
@@ -46,7 +45,7 @@ struct Listeners {
 }
 
 struct Servers {
-    cluster: Ours,
+    cluster: BenchCluster,
     listeners: Listeners,
     valkey: Redis,
     kamailio: Kamailio,
@@ -68,45 +67,48 @@ struct Samples {
 
 /// Starts the servers, measures, and writes the table.
 pub async fn run(args: &ListenersArgs) -> Result<()> {
-    pin::to(args.load_core)?;
+    pin::to_core(args.load_core)?;
     let list = NationalList::new(SEED, args.numbers).context("read --numbers")?;
-    let (mut drawn, started) = (Drawn::new(&list, SEED), Instant::now());
+    let (mut pool, started) = (QueryPool::new(&list, SEED), Instant::now());
     let mut servers = Servers::start(args, &list).await?;
     let (mut samples, mut scrubs) = (ROWS.map(|_| Samples::default()), Vec::new());
     for round in 1..=args.rounds {
         for ((title, load, _), samples) in ROWS.iter().zip(&mut samples) {
             // Neither server always runs first.
             for is_dnc in [round % 2 == 1, round % 2 == 0] {
-                let (name, own) = if is_dnc { ("dnc", &mut samples.dnc) } else { ("its peer", &mut samples.peer) };
-                let sample = servers.measure(args, *load, is_dnc, &mut drawn).await;
-                own.push(sample.with_context(|| format!("measure {title} on {name}"))?);
+                let (name, server_samples) =
+                    if is_dnc { ("dnc", &mut samples.dnc) } else { ("its peer", &mut samples.peer) };
+                let sample = servers.measure(args, *load, is_dnc, &mut pool).await;
+                server_samples.push(sample.with_context(|| format!("measure {title} on {name}"))?);
             }
         }
         servers.cluster.resume().await?;
-        scrubs.push(scrub(servers.listeners.http, drawn.many(SCRUBBED)).await.context("measure the scrub URL")?);
-        report::say(format_args!("round {round} is done after {:.0?}", started.elapsed()));
+        scrubs.push(
+            scrub(servers.listeners.http, pool.next_batch(NUMBERS_PER_SCRUB)).await.context("measure the scrub URL")?,
+        );
+        report::log(format_args!("round {round} is done after {:.0?}", started.elapsed()));
     }
     let section = section(args, &servers, &samples, &scrubs);
     report::print(&section);
-    servers.cluster.end()?;
-    args.markdown.as_ref().map_or(Ok(()), |path| report::replace(path, "listeners", &section))
+    servers.cluster.finish()?;
+    args.markdown.as_ref().map_or(Ok(()), |path| report::replace_section(path, "listeners", &section))
 }
 
 // === impl Listeners ===
 
-impl Places for Listeners {
-    fn place(&mut self, process: Victim, data: &Path) -> Result<Place> {
-        let mut place = Loopback.place(process, data)?;
+impl ClusterEnv for Listeners {
+    fn place(&mut self, process: ProcessRef, data: &Path) -> Result<Placement> {
+        let mut placement = Loopback.place(process, data)?;
         if process.role == Role::Router {
             for (name, address) in [("INTEGRATIONS", self.http), ("RESP", self.resp), ("SIP", self.sip)] {
-                place.around.variables.push((format!("DNC_{name}_LISTEN"), address.to_string()));
+                placement.options.env_vars.push((format!("DNC_{name}_LISTEN"), address.to_string()));
             }
             // A check that times out reads as listed. A stall of the machine should lower the rate, not fail the run.
             for name in ["DNC_DEADLINE_MS", "DNC_INTEGRATIONS__TIMEOUT_MS"] {
-                place.around.variables.push((name.into(), "10000".into()));
+                placement.options.env_vars.push((name.into(), "10000".into()));
             }
         }
-        Ok(place)
+        Ok(placement)
     }
 }
 
@@ -114,42 +116,48 @@ impl Places for Listeners {
 
 impl Servers {
     async fn start(args: &ListenersArgs, list: &NationalList) -> Result<Self> {
-        let (core, back) = (args.server_core, args.load_core);
+        let (server_core, load_core) = (args.server_core, args.load_core);
         let mut listeners = Listeners { http: ports::free()?, resp: ports::free()?, sip: ports::free()? };
-        let cluster = pin::during(core, back, Ours::start_in(&mut listeners)).await?;
+        let cluster = pin::on_core(server_core, load_core, BenchCluster::start_in(&mut listeners)).await?;
         let file = tempfile::NamedTempFile::new()?;
-        lists::whole(list, file.path())?;
-        cluster.load(file.path()).await?;
-        let valkey = pin::during(core, back, Redis::start(Flavor::Valkey, false)).await?;
+        lists::write_full(list, file.path())?;
+        cluster.import_full_list(file.path()).await?;
+        let valkey = pin::on_core(server_core, load_core, Redis::start(Flavor::Valkey, false)).await?;
         valkey.load(list).await.context("load Valkey")?;
-        let kamailio = pin::during(core, back, Kamailio::start()).await?;
+        let kamailio = pin::on_core(server_core, load_core, Kamailio::start()).await?;
         Ok(Self { cluster, listeners, valkey, kamailio })
     }
 
-    async fn measure(&mut self, args: &ListenersArgs, load: Load, is_dnc: bool, drawn: &mut Drawn) -> Result<Sample> {
+    async fn measure(
+        &mut self,
+        args: &ListenersArgs,
+        load: Load,
+        is_dnc: bool,
+        pool: &mut QueryPool,
+    ) -> Result<Sample> {
         // An idle cluster would take CPU time from the peer.
         if is_dnc { self.cluster.resume().await } else { self.cluster.pause() }?;
-        let (idle, all) = ticks(args.server_core)?;
+        let (idle, total) = cpu_ticks(args.server_core)?;
         let per_second = match load {
-            Load::Redis(clients, how) => {
+            Load::Redis(clients, mode) => {
                 let port = if is_dnc { self.listeners.resp.port() } else { self.valkey.port };
                 let window = Duration::from_millis(args.milliseconds);
-                pin::awake(redis::ask_port(port, clients, how, drawn, window)).await?.per_second
+                pin::keep_awake(redis::measure_port(port, clients, mode, pool, window)).await?.per_second
             }
             Load::Sip => {
                 // Kamailio has no list.
                 let expected = |query: &Query| Query { listed: query.listed && is_dnc, ..*query };
-                let queries: Vec<_> = drawn.many(args.calls as usize).iter().map(expected).collect();
+                let queries: Vec<_> = pool.next_batch(args.calls as usize).iter().map(expected).collect();
                 sip::call(if is_dnc { self.listeners.sip } else { self.kamailio.address }, &queries)?
             }
         };
-        let (idle_after, all_after) = ticks(args.server_core)?;
-        Ok(Sample { per_second, busy: 1.0 - (idle_after - idle) / (all_after - all) })
+        let (idle_after, total_after) = cpu_ticks(args.server_core)?;
+        Ok(Sample { per_second, busy: 1.0 - (idle_after - idle) / (total_after - total) })
     }
 }
 
-/// The clock ticks that a core has been idle, and all of its ticks.
-fn ticks(core: usize) -> Result<(f64, f64)> {
+/// Returns the idle and total clock ticks of a core.
+fn cpu_ticks(core: usize) -> Result<(f64, f64)> {
     let (stat, name) = (std::fs::read_to_string("/proc/stat")?, format!("cpu{core} "));
     let line = stat.lines().find_map(|line| line.strip_prefix(&name)).context("/proc/stat lacks the core")?;
     // user, nice, system, idle, iowait, irq, softirq, steal
@@ -186,7 +194,7 @@ fn section(args: &ListenersArgs, servers: &Servers, samples: &[Samples], scrubs:
         args.rounds,
         args.milliseconds,
         thousands(args.calls.into()),
-        report::circumstances(),
+        report::describe_run(),
         servers.valkey.server.version,
         servers.kamailio.server.version,
     );
@@ -207,6 +215,6 @@ fn section(args: &ListenersArgs, servers: &Servers, samples: &[Samples], scrubs:
             busy(peer),
         );
     }
-    let (ms, numbers) = (median(scrubs.iter().copied()), thousands(SCRUBBED as f64));
+    let (ms, numbers) = (median(scrubs.iter().copied()), thousands(NUMBERS_PER_SCRUB as f64));
     text + &format!("| scrub URL, {numbers} numbers | {ms:.0} ms | | | under 1 s: {} | |\n", outcome(ms < 1e3))
 }

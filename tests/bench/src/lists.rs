@@ -1,4 +1,4 @@
-//! The list files that are loaded.
+//! Writes the list files that the benchmarks import.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -9,49 +9,51 @@ use anyhow::{Context, Result, ensure};
 use dnc_core::generate::{NationalList, Random, ftc_line};
 use dnc_core::number::PhoneNumber;
 
-/// Of each so many numbers a changed list leaves one out, and has another one in its place.
-const CHANGED: u64 = 200;
+/// The updated list replaces 1 in this many numbers with a new one.
+const REPLACE_ONE_IN: u64 = 200;
 
-/// The list as a file of the national registry.
-pub fn whole(list: &NationalList, file: &Path) -> Result<()> {
+/// Writes the list in the national registry's file format.
+pub fn write_full(list: &NationalList, file: &Path) -> Result<()> {
     write(file, list.ascending())
 }
 
-/// The same a while later: one number in a hundred has come or gone.
-pub fn changed(list: &NationalList, seed: u64, file: &Path) -> Result<()> {
-    let kept = (0..).zip(list.ascending()).filter(|(at, _)| at % CHANGED != 0).map(|(_, number)| number);
-    let new = misses(list, seed, list.numbers().div_ceil(CHANGED));
+/// Writes a later version of the list, in which 1% of the numbers were added or removed.
+pub fn write_updated(list: &NationalList, seed: u64, file: &Path) -> Result<()> {
+    let kept = (0..).zip(list.ascending()).filter(|(index, _)| index % REPLACE_ONE_IN != 0).map(|(_, number)| number);
+    let new = unlisted_numbers(list, seed, list.numbers().div_ceil(REPLACE_ONE_IN));
     write(file, kept.chain(new))
 }
 
-/// A change list for the changed list of this seed: half of its lines end what both lists have, half are new to both.
-pub fn changes(list: &NationalList, seed: u64, lines: u64, file: &Path) -> Result<()> {
+/// Writes a change list that applies to the updated list of the same seed. Half of its lines delete numbers that are on
+/// both the original and the updated list, and half add numbers that are on neither.
+pub fn write_changes(list: &NationalList, seed: u64, lines: u64, file: &Path) -> Result<()> {
     let time = format!("{}T00:00:00Z", dnc_tests::numbers::today());
     let half = lines / 2;
-    let changed = list.numbers().div_ceil(CHANGED);
-    // Of each so many numbers that both lists have, one.
-    let each = (list.numbers() - changed) / half;
-    ensure!(each > 0, "a list of {} numbers is too short for {lines} changes", list.numbers());
-    let kept = (0..).zip(list.ascending()).filter(|(at, _)| at % CHANGED != 0).map(|(_, number)| number);
-    let ended = kept.step_by(usize::try_from(each)?).take(usize::try_from(half)?);
-    // The same seed draws the changed list's own first.
-    let (known, drawn) = (misses(list, seed, changed), misses(list, seed, changed + half));
-    let new = drawn.difference(&known).copied();
+    let replaced = list.numbers().div_ceil(REPLACE_ONE_IN);
+    // Spread the deletions evenly over the numbers that are on both lists.
+    let stride = (list.numbers() - replaced) / half;
+    ensure!(stride > 0, "a list of {} numbers is too short for {lines} changes", list.numbers());
+    let kept = (0..).zip(list.ascending()).filter(|(index, _)| index % REPLACE_ONE_IN != 0).map(|(_, number)| number);
+    let deleted = kept.step_by(usize::try_from(stride)?).take(usize::try_from(half)?);
+    // The same seed first generates the numbers that the updated list already added.
+    let (already_added, generated) =
+        (unlisted_numbers(list, seed, replaced), unlisted_numbers(list, seed, replaced + half));
+    let new = generated.difference(&already_added).copied();
     let mut file = create(file)?;
-    for (number, action) in ended.map(|number| (number, 'D')).chain(new.map(|number| (number, 'A'))) {
+    for (number, action) in deleted.map(|number| (number, 'D')).chain(new.map(|number| (number, 'A'))) {
         writeln!(file, "{},{time},{action}", number.to_u64() % 10_000_000_000)?;
     }
     Ok(file.flush()?)
 }
 
-/// So many numbers that are not on a list, ascending.
-fn misses(list: &NationalList, seed: u64, count: u64) -> BTreeSet<PhoneNumber> {
+/// Returns `count` random numbers that are not on `list`.
+fn unlisted_numbers(list: &NationalList, seed: u64, count: u64) -> BTreeSet<PhoneNumber> {
     let mut random = Random::for_worker(seed, 2);
-    let mut misses = BTreeSet::new();
-    while (misses.len() as u64) < count {
-        misses.insert(list.miss(&mut random));
+    let mut numbers = BTreeSet::new();
+    while (numbers.len() as u64) < count {
+        numbers.insert(list.miss(&mut random));
     }
-    misses
+    numbers
 }
 
 fn write(file: &Path, numbers: impl Iterator<Item = PhoneNumber>) -> Result<()> {
@@ -72,15 +74,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_changed_list_differs_in_one_of_a_hundred_numbers_and_a_change_list_fits_it() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let list = NationalList::new(1, 20_000).expect("a list");
-        let path = |name: &str| folder.path().join(name);
-        whole(&list, &path("first")).expect("written");
-        changed(&list, 1, &path("second")).expect("written");
-        changes(&list, 1, 100, &path("changes")).expect("written");
+    fn updated_list_differs_by_one_percent_and_change_list_applies_to_it() {
+        let dir = tempfile::tempdir().expect("create a temp dir");
+        let list = NationalList::new(1, 20_000).expect("generate the list");
+        let path = |name: &str| dir.path().join(name);
+        write_full(&list, &path("first")).expect("write the file");
+        write_updated(&list, 1, &path("second")).expect("write the file");
+        write_changes(&list, 1, 100, &path("changes")).expect("write the file");
         let lines = |name: &str| -> Vec<String> {
-            let text = std::fs::read_to_string(path(name)).expect("there");
+            let text = std::fs::read_to_string(path(name)).expect("read the file");
             text.lines().map(|line| line.replacen(',', "", usize::from(name != "changes"))).collect()
         };
         let set = |name: &str| -> BTreeSet<String> { lines(name).into_iter().collect() };

@@ -1,15 +1,17 @@
 //! `dnc-bench` compares a cluster with Redis, Valkey, PostgreSQL and nginx in one run.
 //!
-//! All servers run on one core and the load on another. Each round measures every load once, so that a change in the machine's speed
-//! affects all servers alike. The reports contain medians over the rounds. A wrong response fails the run.
+//! All servers run on one core and the load generator on another. Each round measures every load once, so that a change
+//! in the machine's speed affects all servers alike. The reports contain medians over the rounds. A wrong response
+//! fails the run.
 //!
-//! Start at [`rounds::run`]. `workloads` are the rows of the table, `setup` its columns, and `plan` combines them. `ours`, `redis`,
-//! `postgres` and `nginx` each start a server and load it; `report` writes the results.
+//! Start at [`rounds::run`]. `workloads` are the rows of the table, `setup` its columns, and `plan` combines them.
+//! `cluster`, `redis`, `postgres` and `nginx` each start a server and load it; `report` writes the results.
 //! [`events`], [`growth`], [`national`], [`opt_outs`] and [`scaling`] measure a cluster alone.
 //! [`listeners`] compares the integrations' listeners with Valkey and Kamailio.
 
 mod args;
-mod drawn;
+mod buffered;
+mod cluster;
 mod events;
 mod growth;
 mod listeners;
@@ -18,12 +20,11 @@ mod measure;
 mod national;
 mod nginx;
 mod opt_outs;
-mod ours;
 mod pin;
-mod pipe;
 mod plan;
 mod plot;
 mod postgres;
+mod queries;
 mod redis;
 mod report;
 mod rounds;
@@ -38,28 +39,28 @@ use std::process::ExitCode;
 
 use clap::Parser;
 
-use crate::args::{Args, Other};
+use crate::args::{Args, BenchCommand};
 
 fn main() -> ExitCode {
     let args = Args::parse();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let done = runtime.map_err(anyhow::Error::from).and_then(|runtime| {
+    let result = runtime.map_err(anyhow::Error::from).and_then(|runtime| {
         runtime.block_on(async {
-            match &args.other {
+            match &args.command {
                 None => rounds::run(&args).await,
-                Some(Other::Events(args)) => events::run(args).await,
-                Some(Other::Growth(args)) => growth::run(args).await,
-                Some(Other::Listeners(args)) => listeners::run(args).await,
-                Some(Other::National(args)) => national::run(args).await,
-                Some(Other::OptOuts(args)) => opt_outs::run(args).await,
-                Some(Other::Scaling(args)) => scaling::run(args).await,
+                Some(BenchCommand::Events(args)) => events::run(args).await,
+                Some(BenchCommand::Growth(args)) => growth::run(args).await,
+                Some(BenchCommand::Listeners(args)) => listeners::run(args).await,
+                Some(BenchCommand::National(args)) => national::run(args).await,
+                Some(BenchCommand::OptOuts(args)) => opt_outs::run(args).await,
+                Some(BenchCommand::Scaling(args)) => scaling::run(args).await,
             }
         })
     });
-    match done {
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            report::say(format_args!("error: {error:#}"));
+            report::log(format_args!("error: {error:#}"));
             ExitCode::FAILURE
         }
     }

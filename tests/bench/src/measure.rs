@@ -1,24 +1,24 @@
-//! What a work came to.
+//! Throughput and latency statistics for a workload.
 
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
 use dnc_load::{Tally, Window};
 
-/// What a round came to.
+/// The throughput and latency of one workload in one round.
 #[derive(Clone, Copy, Debug)]
 pub struct Rate {
-    /// Numbers answered a second.
+    /// Phone numbers checked per second.
     pub per_second: f64,
-    /// Numbers answered, with those of the time that does not count.
-    pub all: u64,
-    /// Times of a request, microseconds.
+    /// All numbers checked, including those outside the measurement window.
+    pub total_numbers: u64,
+    /// Median request latency, in microseconds.
     pub p50_us: f64,
-    /// 99 of 100 are shorter.
+    /// 99th percentile request latency, in microseconds.
     pub p99_us: f64,
 }
 
-/// Measures for so long, after a tenth of it: before that connections warm up.
+/// Returns a measurement window that starts after 10% of `length`, so that connections can warm up.
 pub fn window(length: Duration) -> Window {
     Window::after(length / 10, length)
 }
@@ -26,21 +26,21 @@ pub fn window(length: Duration) -> Window {
 // === impl Rate ===
 
 impl Rate {
-    /// Of all connections together; none if one of them met a fault.
-    pub fn of(window: Window, tallies: Vec<Tally>) -> Result<Self> {
+    /// Combines the tallies of all connections. Fails if any of them recorded an error, or if no response arrived.
+    pub fn from_tallies(window: Window, tallies: Vec<Tally>) -> Result<Self> {
         let mut sum = Tally::new(window);
-        tallies.into_iter().for_each(|tally| sum.add(tally));
-        if let Some(fault) = sum.fault {
+        tallies.into_iter().for_each(|tally| sum.merge(tally));
+        if let Some(fault) = sum.first_error {
             bail!(fault);
         }
-        ensure!(sum.numbers > 0, "nothing was answered");
-        let us = |quantile| sum.latency.value_at_quantile(quantile) as f64 / 1_000.0;
+        ensure!(sum.numbers > 0, "no response arrived in the measurement window");
+        let latency_us = |quantile| sum.latency.value_at_quantile(quantile) as f64 / 1_000.0;
         let per_second = sum.numbers as f64 / window.length().as_secs_f64();
-        Ok(Self { per_second, all: sum.all, p50_us: us(0.5), p99_us: us(0.99) })
+        Ok(Self { per_second, total_numbers: sum.total_numbers, p50_us: latency_us(0.5), p99_us: latency_us(0.99) })
     }
 }
 
-/// The middle one of some values; the mean of the middle two where they are even.
+/// Returns the median, or NaN if there are no values. For an even count, it is the mean of the middle two.
 pub fn median(values: impl IntoIterator<Item = f64>) -> f64 {
     let mut sorted: Vec<f64> = values.into_iter().collect();
     sorted.sort_by(f64::total_cmp);
@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_median_is_the_middle() {
+    fn median_of_odd_even_and_empty_inputs() {
         assert_eq!(median([3.0, 1.0, 2.0]), 2.0);
         assert_eq!(median([4.0, 1.0, 2.0, 3.0]), 2.5);
         assert!(median([]).is_nan());

@@ -7,8 +7,8 @@ use std::time::Duration;
 use anyhow::Result;
 use tempfile::TempDir;
 
-use crate::drawn::Drawn;
 use crate::measure::Rate;
+use crate::queries::QueryPool;
 use crate::server::{self, Server};
 use crate::setup::Transport;
 use crate::wrk::{self, Endpoint};
@@ -24,13 +24,13 @@ pub struct Nginx {
 // === impl Nginx ===
 
 impl Nginx {
-    /// Starts it in a directory and on ports of its own.
+    /// Starts nginx in a temporary directory, on free ports.
     pub async fn start() -> Result<Self> {
         let directory = tempfile::Builder::new().prefix("dnc-bench-nginx-").tempdir()?;
         let (plaintext, tls) = (dnc_tests::ports::free()?, dnc_tests::ports::free()?);
-        let files = server::certificate(directory.path())?;
+        let files = server::write_certificate(directory.path())?;
         let (cert, key) = (files.cert.display(), files.key.display());
-        // By default nginx closes a connection after 1,000 requests, and writes to directories of the system.
+        // By default nginx closes a connection after 1,000 requests, and writes to system directories.
         let config = format!(
             r#"daemon off; worker_processes 1; pid nginx.pid;
             events {{}}
@@ -48,9 +48,9 @@ impl Nginx {
         Ok(Self { plaintext, tls, server, _directory: directory })
     }
 
-    /// Loads it with the same requests as a router gets.
-    pub fn measure(&self, transport: Transport, drawn: &mut Drawn, window: Duration) -> Result<Rate> {
+    /// Measures nginx with the same requests that a router gets.
+    pub fn measure(&self, transport: Transport, pool: &mut QueryPool, window: Duration) -> Result<Rate> {
         let address = if transport == Transport::Tls { self.tls } else { self.plaintext };
-        wrk::run(address, transport, Endpoint::Static, None, drawn, window)
+        wrk::run(address, transport, Endpoint::Static, None, pool, window)
     }
 }

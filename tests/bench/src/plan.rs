@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 
 use crate::args::Args;
-use crate::ours::How;
+use crate::cluster::CheckMode;
 use crate::setup::{Setup, Transport};
 use crate::workloads::{Peer, WORKLOADS, Workload};
 use crate::{postgres, redis};
@@ -20,9 +20,9 @@ pub enum Build {
 /// One load on one server. Each round measures it once, however many cells use it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Load {
-    Cluster(Setup, Build, How),
-    Redis(redis::Flavor, redis::How, Transport),
-    Postgres(postgres::How),
+    Cluster(Setup, Build, CheckMode),
+    Redis(redis::Flavor, redis::LookupMode, Transport),
+    Postgres(postgres::LookupMode),
     Nginx(Transport),
 }
 
@@ -43,7 +43,7 @@ pub fn cells(args: &Args) -> Result<Vec<Cell>> {
     }
     let (setups, mut cells) = (Setup::selected(args), Vec::new());
     for workload in &WORKLOADS {
-        let uses_wrk = matches!(workload.how, How::Wrk(_));
+        let uses_wrk = matches!(workload.mode, CheckMode::Wrk(_));
         let by_default = args.only.is_empty() && !(uses_wrk && args.alone);
         if by_default || args.only.iter().any(|name| name == workload.name) {
             let applicable = setups.iter().filter(|setup| uses_wrk || !setup.is_dev);
@@ -70,19 +70,19 @@ fn cell(args: &Args, workload: &'static Workload, setup: Setup, baseline: Setup)
     let with_servers = !args.alone && args.against.is_none();
     let peers = workload.peers.iter().filter(|peer| with_servers || matches!(peer, Peer::Cluster(..)));
     let load_of = |peer: Peer| match peer {
-        Peer::Redis(flavor, how) => Load::Redis(flavor, how, setup.transport),
-        Peer::Postgres(how) => Load::Postgres(how),
+        Peer::Redis(flavor, mode) => Load::Redis(flavor, mode, setup.transport),
+        Peer::Postgres(mode) => Load::Postgres(mode),
         Peer::Nginx => Load::Nginx(setup.transport),
-        Peer::Cluster(_, how) => Load::Cluster(setup, Build::Tested, how),
+        Peer::Cluster(_, mode) => Load::Cluster(setup, Build::Tested, mode),
     };
     let mut references: Vec<_> = peers.map(|peer| (peer.name(), load_of(*peer))).collect();
     if args.against.is_some() {
-        references.push(("the other build".into(), Load::Cluster(setup, Build::Other, workload.how)));
+        references.push(("the other build".into(), Load::Cluster(setup, Build::Other, workload.mode)));
     }
     if setup != baseline {
-        references.push((baseline.name.into(), Load::Cluster(baseline, Build::Tested, workload.how)));
+        references.push((baseline.name.into(), Load::Cluster(baseline, Build::Tested, workload.mode)));
     }
-    Cell { workload, setup, load: Load::Cluster(setup, Build::Tested, workload.how), references }
+    Cell { workload, setup, load: Load::Cluster(setup, Build::Tested, workload.mode), references }
 }
 
 #[cfg(test)]
@@ -92,13 +92,13 @@ pub mod tests {
     use super::*;
 
     /// The cells of a command line.
-    pub fn planned(flags: &str) -> Result<Vec<Cell>> {
+    pub fn cells_for_flags(flags: &str) -> Result<Vec<Cell>> {
         cells(&Args::try_parse_from(format!("dnc-bench {flags}").split(' '))?)
     }
 
     #[test]
     fn a_peer_uses_the_transport_of_the_setup_and_is_measured_once_a_round() {
-        let cells = planned("--production --dev --only rest_check,rest_gate").unwrap();
+        let cells = cells_for_flags("--production --dev --only rest_check,rest_gate").unwrap();
         let peers: Vec<_> = loads(&cells).into_iter().filter(|load| !matches!(load, Load::Cluster(..))).collect();
         assert_eq!(peers, [Load::Nginx(Transport::Plaintext), Load::Nginx(Transport::Tls)]);
         assert_eq!((cells[1].setup.name, cells[1].references[0].1), ("production", Load::Nginx(Transport::Tls)));
@@ -106,22 +106,23 @@ pub mod tests {
 
     #[test]
     fn another_build_is_compared_in_every_cell_and_replaces_the_other_servers() {
-        let cells = planned("--production --dev --against old").unwrap();
+        let cells = cells_for_flags("--production --dev --against old").unwrap();
         assert!(loads(&cells).iter().all(|load| matches!(load, Load::Cluster(..))));
         for cell in cells {
-            let other = Load::Cluster(cell.setup, Build::Other, cell.workload.how);
+            let other = Load::Cluster(cell.setup, Build::Other, cell.workload.mode);
             assert!(cell.references.iter().any(|(_, load)| *load == other), "{}", cell.workload.name);
         }
     }
 
     #[test]
     fn alone_needs_wrk_only_for_a_workload_that_is_named() {
-        let uses_wrk = |flags| planned(flags).unwrap().iter().any(|cell| matches!(cell.workload.how, How::Wrk(_)));
+        let uses_wrk =
+            |flags| cells_for_flags(flags).unwrap().iter().any(|cell| matches!(cell.workload.mode, CheckMode::Wrk(_)));
         assert!(!uses_wrk("--alone") && uses_wrk("--alone --only rest_gate"));
     }
 
     #[test]
     fn a_mistyped_workload_is_an_error() {
-        assert!(planned("--only stream,rest").is_err());
+        assert!(cells_for_flags("--only stream,rest").is_err());
     }
 }

@@ -1,60 +1,59 @@
-//! Plots as SVG: panels side by side, two in a row. Pure.
+//! Renders line charts as SVG, with 2 panels per row. No I/O.
 
 use std::fmt::Write;
 
-/// A panel's plotting area, and the room around it.
+/// The size of a panel's plotting area and its margin, in pixels.
 const WIDTH: f64 = 340.0;
 const HEIGHT: f64 = 200.0;
 const MARGIN: f64 = 60.0;
-/// Colours of the lines that a panel may have.
-const COLOURS: [&str; 4] = ["#1b6ca8", "#c05621", "#2f855a", "#6b46c1"];
+const LINE_COLORS: [&str; 4] = ["#1b6ca8", "#c05621", "#2f855a", "#6b46c1"];
 
-/// One line of a panel.
+/// One data series of a panel.
 pub struct Line {
     pub name: &'static str,
-    /// Across and up.
-    pub at: Vec<(f64, f64)>,
+    /// The `(x, y)` values.
+    pub points: Vec<(f64, f64)>,
 }
 
-/// One panel.
+/// One chart with its own axes.
 pub struct Panel {
     pub title: &'static str,
-    pub across: &'static str,
-    /// Whether the way across is by factors.
-    pub by_factors: bool,
+    pub x_label: &'static str,
+    /// Whether the x axis is logarithmic.
+    pub log_x: bool,
     pub lines: Vec<Line>,
 }
 
-/// All panels in one picture.
-pub fn picture(panels: &[Panel]) -> String {
-    let (wide, high) = (WIDTH + 2.0 * MARGIN, HEIGHT + 2.0 * MARGIN);
+/// Renders all panels as one image.
+pub fn render_svg(panels: &[Panel]) -> String {
+    let (cell_width, cell_height) = (WIDTH + 2.0 * MARGIN, HEIGHT + 2.0 * MARGIN);
     let mut text = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{0}\" height=\"{1}\" viewBox=\"0 0 {0} {1}\" font-family=\"sans-serif\" font-size=\"11\">\n<rect width=\"100%\" height=\"100%\" fill=\"white\"/>\n",
-        2.0 * wide,
-        panels.len().div_ceil(2) as f64 * high
+        2.0 * cell_width,
+        panels.len().div_ceil(2) as f64 * cell_height
     );
-    for (at, panel) in panels.iter().enumerate() {
-        let (left, top) = ((at % 2) as f64 * wide + MARGIN, (at / 2) as f64 * high + MARGIN);
-        put(&mut text, format_args!("<g transform=\"translate({left},{top})\">"));
+    for (index, panel) in panels.iter().enumerate() {
+        let (left, top) = ((index % 2) as f64 * cell_width + MARGIN, (index / 2) as f64 * cell_height + MARGIN);
+        push_line(&mut text, format_args!("<g transform=\"translate({left},{top})\">"));
         panel.draw(&mut text);
-        put(&mut text, format_args!("</g>"));
+        push_line(&mut text, format_args!("</g>"));
     }
     text.push_str("</svg>\n");
     text
 }
 
-fn put(text: &mut String, line: std::fmt::Arguments<'_>) {
-    writeln!(text, "{line}").expect("a string takes all");
+fn push_line(text: &mut String, line: std::fmt::Arguments<'_>) {
+    writeln!(text, "{line}").expect("writing to a String cannot fail");
 }
 
-/// A round number that is not less.
+/// Rounds up to 1, 2, 2.5 or 5 times a power of 10.
 fn round_up(value: f64) -> f64 {
     let unit = 10f64.powf(value.max(f64::MIN_POSITIVE).log10().floor());
     [1.0, 2.0, 2.5, 5.0, 10.0].into_iter().map(|step| step * unit).find(|round| *round >= value).unwrap_or(value)
 }
 
-/// Without what the last bits of a fraction are off by.
-fn shown(value: f64) -> f64 {
+/// Rounds to 3 decimals to hide floating-point error.
+fn round_label(value: f64) -> f64 {
     (value * 1_000.0).round() / 1_000.0
 }
 
@@ -62,51 +61,68 @@ fn shown(value: f64) -> f64 {
 
 impl Panel {
     fn draw(&self, text: &mut String) {
-        let all = || self.lines.iter().flat_map(|line| &line.at);
-        let scale = |across: f64| if self.by_factors { across.ln() } else { across };
-        let first = if self.by_factors { all().map(|(x, _)| scale(*x)).fold(f64::INFINITY, f64::min) } else { 0.0 };
-        let last = all().map(|(x, _)| scale(*x)).fold(f64::NEG_INFINITY, f64::max);
-        let most = round_up(all().map(|(_, y)| *y).fold(0.0, f64::max));
-        let x = |across: f64| WIDTH * (scale(across) - first) / (last - first).max(f64::MIN_POSITIVE);
-        let y = |up: f64| HEIGHT * (1.0 - up / most);
-        put(text, format_args!("<text x=\"0\" y=\"-12\" font-weight=\"bold\">{}</text>", self.title));
+        let all_points = || self.lines.iter().flat_map(|line| &line.points);
+        let scale = |x_value: f64| if self.log_x { x_value.ln() } else { x_value };
+        let x_min = if self.log_x { all_points().map(|(x, _)| scale(*x)).fold(f64::INFINITY, f64::min) } else { 0.0 };
+        let x_max = all_points().map(|(x, _)| scale(*x)).fold(f64::NEG_INFINITY, f64::max);
+        let y_max = round_up(all_points().map(|(_, y)| *y).fold(0.0, f64::max));
+        let x = |x_value: f64| WIDTH * (scale(x_value) - x_min) / (x_max - x_min).max(f64::MIN_POSITIVE);
+        let y = |y_value: f64| HEIGHT * (1.0 - y_value / y_max);
+        push_line(text, format_args!("<text x=\"0\" y=\"-12\" font-weight=\"bold\">{}</text>", self.title));
         for step in 0..=4 {
-            let up = most * f64::from(step) / 4.0;
-            put(
+            let y_value = y_max * f64::from(step) / 4.0;
+            push_line(
                 text,
-                format_args!("<line x1=\"0\" x2=\"{WIDTH}\" y1=\"{0:.1}\" y2=\"{0:.1}\" stroke=\"#ddd\"/>", y(up)),
+                format_args!("<line x1=\"0\" x2=\"{WIDTH}\" y1=\"{0:.1}\" y2=\"{0:.1}\" stroke=\"#ddd\"/>", y(y_value)),
             );
-            put(text, format_args!("<text x=\"-6\" y=\"{:.1}\" text-anchor=\"end\">{}</text>", y(up) + 4.0, shown(up)));
-        }
-        for (across, _) in self.lines.first().map_or(&[][..], |line| &line.at) {
-            let at = x(*across);
-            put(
+            push_line(
                 text,
-                format_args!("<text x=\"{at:.1}\" y=\"{}\" text-anchor=\"middle\">{across}</text>", HEIGHT + 16.0),
+                format_args!(
+                    "<text x=\"-6\" y=\"{:.1}\" text-anchor=\"end\">{}</text>",
+                    y(y_value) + 4.0,
+                    round_label(y_value)
+                ),
+            );
+        }
+        for (x_value, _) in self.lines.first().map_or(&[][..], |line| &line.points) {
+            let label_x = x(*x_value);
+            push_line(
+                text,
+                format_args!(
+                    "<text x=\"{label_x:.1}\" y=\"{}\" text-anchor=\"middle\">{x_value}</text>",
+                    HEIGHT + 16.0
+                ),
             );
         }
         let (middle, below) = (WIDTH / 2.0, HEIGHT + 34.0);
-        put(text, format_args!("<text x=\"{middle}\" y=\"{below}\" text-anchor=\"middle\">{}</text>", self.across));
-        for (line, colour) in self.lines.iter().zip(COLOURS.iter().cycle()) {
+        push_line(
+            text,
+            format_args!("<text x=\"{middle}\" y=\"{below}\" text-anchor=\"middle\">{}</text>", self.x_label),
+        );
+        for (line, color) in self.lines.iter().zip(LINE_COLORS.iter().cycle()) {
             let points: Vec<String> =
-                line.at.iter().map(|(across, up)| format!("{:.1},{:.1}", x(*across), y(*up))).collect();
-            let way = points.join(" ");
-            put(
+                line.points.iter().map(|(x_value, y_value)| format!("{:.1},{:.1}", x(*x_value), y(*y_value))).collect();
+            let path = points.join(" ");
+            push_line(
                 text,
-                format_args!("<polyline points=\"{way}\" fill=\"none\" stroke=\"{colour}\" stroke-width=\"2\"/>"),
+                format_args!("<polyline points=\"{path}\" fill=\"none\" stroke=\"{color}\" stroke-width=\"2\"/>"),
             );
-            for (across, up) in &line.at {
-                put(
-                    text,
-                    format_args!("<circle cx=\"{:.1}\" cy=\"{:.1}\" r=\"3\" fill=\"{colour}\"/>", x(*across), y(*up)),
-                );
-            }
-            if let Some((across, up)) = line.at.last() {
-                let (at, up) = (x(*across), y(*up) - 7.0);
-                put(
+            for (x_value, y_value) in &line.points {
+                push_line(
                     text,
                     format_args!(
-                        "<text x=\"{at:.1}\" y=\"{up:.1}\" text-anchor=\"end\" fill=\"{colour}\">{}</text>",
+                        "<circle cx=\"{:.1}\" cy=\"{:.1}\" r=\"3\" fill=\"{color}\"/>",
+                        x(*x_value),
+                        y(*y_value)
+                    ),
+                );
+            }
+            if let Some((x_value, y_value)) = line.points.last() {
+                let (label_x, y_value) = (x(*x_value), y(*y_value) - 7.0);
+                push_line(
+                    text,
+                    format_args!(
+                        "<text x=\"{label_x:.1}\" y=\"{y_value:.1}\" text-anchor=\"end\" fill=\"{color}\">{}</text>",
                         line.name
                     ),
                 );
@@ -120,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_axis_ends_at_a_round_number() {
+    fn axis_maximum_is_a_round_number() {
         assert_eq!([0.3, 7.0, 10.0, 101.0].map(round_up), [0.5, 10.0, 10.0, 200.0]);
     }
 }

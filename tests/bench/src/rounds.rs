@@ -8,24 +8,24 @@ use anyhow::{Context, Result};
 use dnc_core::generate::NationalList;
 
 use crate::args::Args;
-use crate::drawn::Drawn;
+use crate::cluster::{BenchCluster, BulkAdd, CheckMode, EntryKind};
 use crate::measure::Rate;
 use crate::nginx::Nginx;
-use crate::ours::{Bulk, How, Kind, Ours};
 use crate::plan::{self, Build, Load};
 use crate::postgres::Postgres;
+use crate::queries::QueryPool;
 use crate::redis::{Flavor, Redis};
 use crate::report::{self, Samples, thousands};
 use crate::setup::{Setup, Transport};
 use crate::{lists, pin};
 
 /// The longest election timeout. After a pause, replicated shards renew their leases and some elect a new leader.
-const SETTLE: Duration = Duration::from_secs(1);
+const SETTLE_TIME: Duration = Duration::from_secs(1);
 
 /// The running servers. A cluster is paused except while it is measured, because it uses CPU time even when idle.
 #[derive(Default)]
 struct Servers {
-    clusters: HashMap<(Setup, Build), Ours>,
+    clusters: HashMap<(Setup, Build), BenchCluster>,
     redis: HashMap<Flavor, Redis>,
     postgres: Option<Postgres>,
     nginx: Option<Nginx>,
@@ -38,28 +38,28 @@ struct Servers {
 pub async fn run(args: &Args) -> Result<()> {
     let cells = plan::cells(args)?;
     let mut loads = plan::loads(&cells);
-    pin::to(args.load_core)?;
+    pin::to_core(args.load_core)?;
     let list = NationalList::new(args.seed, args.numbers).context("read --numbers")?;
-    let mut drawn = Drawn::new(&list, args.seed);
+    let mut pool = QueryPool::new(&list, args.seed);
     let (mut servers, started) = (Servers::default(), Instant::now());
-    servers.start_clusters(args, &loads, &list, &drawn).await?;
-    report::say(format_args!("the cluster is loaded after {:.0?}", started.elapsed()));
+    servers.start_clusters(args, &loads, &list, &pool).await?;
+    report::log(format_args!("the cluster is loaded after {:.0?}", started.elapsed()));
     servers.start_peers(args, &loads, &list).await?;
-    report::say(format_args!("all servers are loaded after {:.0?}", started.elapsed()));
+    report::log(format_args!("all servers are loaded after {:.0?}", started.elapsed()));
     let mut samples = Samples::new();
     for round in 1..=args.rounds {
         for load in &loads {
-            let rate = servers.measure(*load, &mut drawn, args.window()).await;
+            let rate = servers.measure(*load, &mut pool, args.window()).await;
             samples.entry(*load).or_default().push(rate.with_context(|| format!("measure {load:?}"))?);
         }
-        // No load always runs first.
+        // Alternate the order, so that no load always runs first.
         loads.reverse();
-        report::say(format_args!("round {round} is done after {:.0?}", started.elapsed()));
+        report::log(format_args!("round {round} is done after {:.0?}", started.elapsed()));
         for cell in &cells {
             let last = |load| samples[load].last().map_or_else(String::new, |rate| thousands(rate.per_second));
             let others: String =
                 cell.references.iter().map(|(name, load)| format!("; {name} {}", last(load))).collect();
-            report::say(format_args!("  {}, {}: {}{others}", cell.workload.name, cell.setup.name, last(&cell.load)));
+            report::log(format_args!("  {}, {}: {}{others}", cell.workload.name, cell.setup.name, last(&cell.load)));
         }
     }
     report::write(args, &cells, &samples, &servers.memory, &servers.versions)?;
@@ -69,15 +69,21 @@ pub async fn run(args: &Args) -> Result<()> {
 // === impl Servers ===
 
 impl Servers {
-    async fn start_clusters(&mut self, args: &Args, loads: &[Load], list: &NationalList, drawn: &Drawn) -> Result<()> {
+    async fn start_clusters(
+        &mut self,
+        args: &Args,
+        loads: &[Load],
+        list: &NationalList,
+        pool: &QueryPool,
+    ) -> Result<()> {
         let directory = tempfile::Builder::new().prefix("dnc-bench-").tempdir()?;
         let file = directory.path().join("list.txt");
-        lists::whole(list, &file)?;
+        lists::write_full(list, &file)?;
         for load in loads {
             if let Load::Cluster(setup, build, _) = *load
                 && !self.clusters.contains_key(&(setup, build))
             {
-                let started = self.start_cluster(args, setup, build, &file, drawn).await;
+                let started = self.start_cluster(args, setup, build, &file, pool).await;
                 started.with_context(|| format!("start the setup {:?} ({build:?} build)", setup.name))?;
             }
         }
@@ -90,16 +96,20 @@ impl Servers {
         setup: Setup,
         build: Build,
         list: &Path,
-        drawn: &Drawn,
+        pool: &QueryPool,
     ) -> Result<()> {
         let binary = args.against.as_deref().filter(|_| build == Build::Other);
         let starting = async {
             // The first cluster is the baseline. It takes the lock that keeps test clusters off this machine.
-            if self.clusters.is_empty() { Ours::start(setup.nodes).await } else { Ours::beside(setup, binary).await }
+            if self.clusters.is_empty() {
+                BenchCluster::start(setup.nodes).await
+            } else {
+                BenchCluster::start_additional(setup, binary).await
+            }
         };
-        let mut cluster = pin::during(args.server_core, args.load_core, starting).await?;
-        cluster.load(list).await?;
-        cluster.add_bulk(Bulk::of(Kind::OptOuts, drawn.others(setup.opt_outs, args.seed)?)).await?;
+        let mut cluster = pin::on_core(args.server_core, args.load_core, starting).await?;
+        cluster.import_full_list(list).await?;
+        cluster.add_bulk(BulkAdd::new(EntryKind::OptOuts, pool.unqueried_numbers(setup.opt_outs, args.seed)?)).await?;
         if setup.has_audit_log {
             cluster.archive().await?;
         }
@@ -117,7 +127,7 @@ impl Servers {
             match *load {
                 Load::Redis(flavor, ..) if !self.redis.contains_key(&flavor) => {
                     let with_tls = loads.iter().any(|load| matches!(load, Load::Redis(.., Transport::Tls)));
-                    let redis = pin::during(server_core, load_core, Redis::start(flavor, with_tls)).await?;
+                    let redis = pin::on_core(server_core, load_core, Redis::start(flavor, with_tls)).await?;
                     let (one_set, small_sets) = redis.load(list).await.with_context(|| format!("load {flavor:?}"))?;
                     self.memory.push((format!("{flavor:?} in one set"), one_set));
                     self.memory.push((format!("{flavor:?} in small sets"), small_sets));
@@ -125,14 +135,14 @@ impl Servers {
                     self.redis.insert(flavor, redis);
                 }
                 Load::Postgres(_) if self.postgres.is_none() => {
-                    let postgres = pin::during(server_core, load_core, Postgres::start()).await?;
+                    let postgres = pin::on_core(server_core, load_core, Postgres::start()).await?;
                     let bytes = postgres.load(list).await.context("load PostgreSQL")?;
                     self.memory.push(("PostgreSQL table and index".into(), bytes));
                     self.versions.push(postgres.server.version.clone());
                     self.postgres = Some(postgres);
                 }
                 Load::Nginx(_) if self.nginx.is_none() => {
-                    let nginx = pin::during(server_core, load_core, Nginx::start()).await?;
+                    let nginx = pin::on_core(server_core, load_core, Nginx::start()).await?;
                     self.versions.push(nginx.server.version.clone());
                     self.nginx = Some(nginx);
                 }
@@ -142,17 +152,19 @@ impl Servers {
         Ok(())
     }
 
-    async fn measure(&mut self, load: Load, drawn: &mut Drawn, window: Duration) -> Result<Rate> {
+    async fn measure(&mut self, load: Load, pool: &mut QueryPool, window: Duration) -> Result<Rate> {
         const STARTED: &str = "the servers of all loads were started";
         match load {
-            Load::Cluster(setup, build, how) => {
-                measure_cluster(self.clusters.get_mut(&(setup, build)).expect(STARTED), setup, how, drawn, window).await
+            Load::Cluster(setup, build, mode) => {
+                measure_cluster(self.clusters.get_mut(&(setup, build)).expect(STARTED), setup, mode, pool, window).await
             }
-            Load::Redis(flavor, how, transport) => {
-                pin::awake(self.redis[&flavor].ask(how, transport, drawn, window)).await
+            Load::Redis(flavor, mode, transport) => {
+                pin::keep_awake(self.redis[&flavor].measure(mode, transport, pool, window)).await
             }
-            Load::Postgres(how) => pin::awake(self.postgres.as_ref().expect(STARTED).ask(how, drawn, window)).await,
-            Load::Nginx(transport) => self.nginx.as_ref().expect(STARTED).measure(transport, drawn, window),
+            Load::Postgres(mode) => {
+                pin::keep_awake(self.postgres.as_ref().expect(STARTED).measure(mode, pool, window)).await
+            }
+            Load::Nginx(transport) => self.nginx.as_ref().expect(STARTED).measure(transport, pool, window),
         }
     }
 
@@ -160,27 +172,28 @@ impl Servers {
         for mut cluster in self.clusters.into_values() {
             cluster.resume().await?;
             cluster.terminate().await?;
-            cluster.end()?;
+            cluster.finish()?;
         }
         Ok(())
     }
 }
 
 async fn measure_cluster(
-    cluster: &mut Ours,
+    cluster: &mut BenchCluster,
     setup: Setup,
-    how: How,
-    drawn: &mut Drawn,
+    mode: CheckMode,
+    pool: &mut QueryPool,
     window: Duration,
 ) -> Result<Rate> {
     cluster.resume().await?;
     if setup.nodes > 1 {
-        tokio::time::sleep(SETTLE).await;
+        tokio::time::sleep(SETTLE_TIME).await;
     }
     let started = Instant::now();
-    let load = cluster.ask(how, drawn, window);
+    let load = cluster.measure(mode, pool, window);
     // A sequential client sleeps between responses, as the clients of an idle cluster do. `wrk` needs the load's core for itself.
-    let mut rate = if matches!(how, How::Idle | How::Wrk(_)) { load.await } else { pin::awake(load).await }?;
+    let mut rate =
+        if matches!(mode, CheckMode::Idle | CheckMode::Wrk(_)) { load.await } else { pin::keep_awake(load).await }?;
     if setup.has_audit_log {
         // Archiving the records that are left over is part of this load's cost, not of the next one's.
         let elapsed = started.elapsed();

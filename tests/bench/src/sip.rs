@@ -22,7 +22,7 @@ pub struct Kamailio {
 // === impl Kamailio ===
 
 impl Kamailio {
-    /// Starts it in a directory and on a port of its own.
+    /// Starts Kamailio in a temporary directory, on a free port.
     pub async fn start() -> Result<Self> {
         let directory = tempfile::Builder::new().prefix("dnc-bench-kamailio-").tempdir()?;
         let address = dnc_tests::ports::free()?;

@@ -8,13 +8,13 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
 
-use crate::drawn::Drawn;
 use crate::measure::Rate;
+use crate::queries::QueryPool;
 use crate::setup::Transport;
 
 const CONNECTIONS: &str = "--connections=64";
 /// Numbers that one run cycles through. They are drawn at random, so they cover all shards.
-const NUMBERS: usize = 50_000;
+const NUMBERS_PER_RUN: usize = 50_000;
 
 /// The endpoint under load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -42,13 +42,15 @@ pub fn run(
     transport: Transport,
     endpoint: Endpoint,
     key: Option<&str>,
-    drawn: &mut Drawn,
+    pool: &mut QueryPool,
     window: Duration,
 ) -> Result<Rate> {
     let mut script = tempfile::NamedTempFile::new()?;
     script.write_all(include_bytes!("wrk.lua"))?;
     let mut numbers = tempfile::tempfile()?;
-    numbers.write_all((0..NUMBERS).map(|_| format!("{}\n", drawn.clear().digits)).collect::<String>().as_bytes())?;
+    numbers.write_all(
+        (0..NUMBERS_PER_RUN).map(|_| format!("{}\n", pool.next_unlisted().digits)).collect::<String>().as_bytes(),
+    )?;
     numbers.rewind()?;
     let (path, expected): (_, &[&str]) = match endpoint {
         Endpoint::Check => ("check", &["200", r#""verdict":"CLEAR""#]),
@@ -76,7 +78,7 @@ fn rate(output: &str) -> Result<Rate> {
         "{socket_errors} socket errors and {bad_responses} unexpected responses"
     );
     ensure!(requests > 0, "no request completed after the warm-up; raise --seconds");
-    Ok(Rate { per_second: requests as f64 * 1e6 / duration_us, all: requests, p50_us, p99_us })
+    Ok(Rate { per_second: requests as f64 * 1e6 / duration_us, total_numbers: requests, p50_us, p99_us })
 }
 
 #[cfg(test)]

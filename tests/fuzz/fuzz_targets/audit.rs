@@ -1,22 +1,23 @@
-//! What the audit log is read from: any bytes, and whole files with damage, since no fuzzer finds a signature by itself.
+//! Fuzzes the audit log's parsers and verifiers. Inputs are arbitrary edits to valid files, because a fuzzer cannot
+//! produce a valid signature.
 
 #![no_main]
 
 use std::sync::LazyLock;
 
 use arbitrary::Arbitrary;
-use dnc_proof::block::{Key, Sealed, seal};
+use dnc_proof::block::{BlockKey, SealedBlock, seal};
 use dnc_proof::checkpoint::Checkpoint;
-use dnc_proof::entry::{BlockEntry, Entry, Kind, Shelf, Statement};
+use dnc_proof::entry::{BlockEntry, Entry, Partition, RecordKind, Statement};
 use dnc_proof::merkle::{self, Tree};
 use dnc_proof::note::{PublicKey, Role, SigningKey};
-use dnc_proof::proof::{InLog, Proof};
+use dnc_proof::proof::{LogInclusion, Proof};
 use dnc_proof::records::{Record, Records};
 use dnc_proof::{tiles, witness};
 use libfuzzer_sys::fuzz_target;
 
 #[derive(Arbitrary, Debug)]
-enum File {
+enum FileKind {
     Records,
     KeyAfterErasure,
     Proof,
@@ -25,88 +26,100 @@ enum File {
     Entry,
 }
 
-/// From where, so many bytes give way to these.
+/// A splice: the offset, the number of bytes to remove, and the bytes to insert.
 type Edit<'a> = (u16, u8, &'a [u8]);
 
-/// A log of two entries, the second of them a block.
-struct Whole {
+/// A valid log with 2 entries, the second of which is a block of records.
+struct ValidLog {
     key: SigningKey,
     records: Records,
-    key_after_erasure: Key,
+    key_after_erasure: BlockKey,
     entry: String,
     proof: Proof,
     trees: [Tree; 2],
     request: String,
 }
 
-static WHOLE: LazyLock<Whole> = LazyLock::new(|| {
+static VALID_LOG: LazyLock<ValidLog> = LazyLock::new(|| {
     let record = |(number, id)| Record { at_ms: number, micros: 90, number, id, context: "{}", outcome: "{}" };
     let records: Records = [(1, "é"), (2, ""), (3, "c-3")].into_iter().map(record).collect();
-    let Sealed { file, key, tree } = seal(&records, [7; 32]);
-    let shelf = Shelf { tenant: "acme".into(), day: jiff::civil::date(2026, 12, 21), kind: Kind::Checks };
-    let says =
-        Statement::Block(BlockEntry { shelf, records: tree.size, root: tree.root, sha256: merkle::sha256(&file) });
-    let entry = Entry { at: jiff::Timestamp::UNIX_EPOCH, says }.encode();
-    let block = key.open(file, None).expect("it opens").expect("nothing was looked for");
+    let SealedBlock { file, key, tree } = seal(&records, [7; 32]);
+    let shelf = Partition { tenant: "acme".into(), day: jiff::civil::date(2026, 12, 21), kind: RecordKind::Checks };
+    let statement = Statement::Block(BlockEntry {
+        partition: shelf,
+        records: tree.size,
+        root: tree.root,
+        sha256: merkle::sha256(&file),
+    });
+    let entry = Entry { at: jiff::Timestamp::UNIX_EPOCH, statement }.encode();
+    let block = key
+        .open(file, None)
+        .expect("the block should decrypt")
+        .expect("without a filter, the block is always returned");
     let leaves = [merkle::leaf(b"first"), merkle::leaf(entry.as_bytes())];
     let trees = [1, 2].map(|size| Tree { size: size as u64, root: merkle::root(&leaves[..size]) });
-    let key = SigningKey::new("log", Role::Log, &[1; 32]).expect("a name");
+    let key = SigningKey::new("log", Role::Log, &[1; 32]).expect("the key name is valid");
     let checkpoint = Checkpoint::sign(trees[1], &key);
     let request = witness::request(1, &leaves[1..], &checkpoint);
-    let in_log = InLog { entry: entry.clone(), index: 1, path: vec![leaves[0]], checkpoint };
-    let proof = Proof::of(&block, 2, in_log).expect("it is there");
-    Whole { key, records, key_after_erasure: block.without(2).0, entry, proof, trees, request }
+    let inclusion = LogInclusion { entry: entry.clone(), index: 1, path: vec![leaves[0]], checkpoint };
+    let proof = Proof::new(&block, 2, inclusion).expect("the record exists");
+    ValidLog { key, records, key_after_erasure: block.redact(2).0, entry, proof, trees, request }
 });
 
-fuzz_target!(|input: (File, Vec<Edit<'_>>)| {
+fuzz_target!(|input: (FileKind, Vec<Edit<'_>>)| {
     let (file, edits) = input;
-    let (whole, key) = (&*WHOLE, WHOLE.key.public());
-    let text = |text: &str| String::from_utf8_lossy(&damaged(text.into(), &edits)).into_owned();
+    let (valid, key) = (&*VALID_LOG, VALID_LOG.key.public());
+    let text = |text: &str| String::from_utf8_lossy(&apply_edits(text.into(), &edits)).into_owned();
     match file {
-        File::Records => {
-            if let Ok(records) = Records::decode(&damaged(whole.records.encode(), &edits)) {
+        FileKind::Records => {
+            if let Ok(records) = Records::decode(&apply_edits(valid.records.encode(), &edits)) {
                 assert_eq!(records.iter().count(), records.len());
-                assert!(Records::decode(&records.encode()).is_ok_and(|again| again.iter().eq(records.iter())));
+                assert!(Records::decode(&records.encode()).is_ok_and(|decoded| decoded.iter().eq(records.iter())));
             }
         }
-        File::KeyAfterErasure => {
-            let key = Key::decode(&damaged(whole.key_after_erasure.encode(), &edits));
+        FileKind::KeyAfterErasure => {
+            let key = BlockKey::decode(&apply_edits(valid.key_after_erasure.encode(), &edits));
             if let Some(Ok(Some(block))) = key.map(|key| key.open(Vec::new(), None))
-                && let Some((record, salt, path)) = block.show(0)
+                && let Some((record, salt, path)) = block.disclose(0)
             {
                 assert!(block.tree().includes(0, &record.leaf(&salt), &path));
             }
         }
-        File::Proof => {
-            if let Ok(Ok(shown)) = Proof::decode(&text(&whole.proof.encode())).as_ref().map(|proof| proof.verify(key)) {
-                let truth = whole.proof.verify(key).expect("it holds");
-                assert_eq!((shown.record, shown.place, shown.block), (truth.record, truth.place, truth.block));
+        FileKind::Proof => {
+            if let Ok(Ok(verified)) =
+                Proof::decode(&text(&valid.proof.encode())).as_ref().map(|proof| proof.verify(key))
+            {
+                let expected = valid.proof.verify(key).expect("the unmodified proof is valid");
+                assert_eq!(
+                    (verified.record, verified.position, verified.block),
+                    (expected.record, expected.position, expected.block)
+                );
             }
         }
-        File::Request => {
-            if let Ok(signed) = witness::judge(&text(&whole.request), key, &whole.trees[0]) {
-                assert_eq!(signed.tree(), whole.trees[1]);
+        FileKind::Request => {
+            if let Ok(signed) = witness::verify_request(&text(&valid.request), key, &valid.trees[0]) {
+                assert_eq!(signed.tree(), valid.trees[1]);
             }
         }
-        File::PublicKey => {
-            if let Ok(read) = text(&key.to_string()).parse::<PublicKey>() {
-                assert_eq!(read.to_string().parse(), Ok(read));
+        FileKind::PublicKey => {
+            if let Ok(parsed) = text(&key.to_string()).parse::<PublicKey>() {
+                assert_eq!(parsed.to_string().parse(), Ok(parsed));
             }
         }
-        File::Entry => {
-            let length = u16::try_from(whole.entry.len()).expect("an entry is short").to_be_bytes();
-            let bundle = damaged([&length, whole.entry.as_bytes()].concat(), &edits);
+        FileKind::Entry => {
+            let length = u16::try_from(valid.entry.len()).expect("an entry is short").to_be_bytes();
+            let bundle = apply_edits([&length, valid.entry.as_bytes()].concat(), &edits);
             for entry in tiles::entries(&bundle).into_iter().flatten().filter_map(Entry::decode) {
-                assert!(entry.says == Statement::Other || Entry::decode(entry.encode().as_bytes()) == Some(entry));
+                assert!(entry.statement == Statement::Other || Entry::decode(entry.encode().as_bytes()) == Some(entry));
             }
         }
     }
 });
 
-fn damaged(mut bytes: Vec<u8>, edits: &[Edit<'_>]) -> Vec<u8> {
-    for (from, count, new) in edits {
-        let from = usize::from(*from) % (bytes.len() + 1);
-        bytes.splice(from..bytes.len().min(from + usize::from(*count)), new.iter().copied());
+fn apply_edits(mut bytes: Vec<u8>, edits: &[Edit<'_>]) -> Vec<u8> {
+    for (offset, count, replacement) in edits {
+        let offset = usize::from(*offset) % (bytes.len() + 1);
+        bytes.splice(offset..bytes.len().min(offset + usize::from(*count)), replacement.iter().copied());
     }
     bytes
 }

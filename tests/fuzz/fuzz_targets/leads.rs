@@ -1,4 +1,5 @@
-//! Lead files: rows come in order, and every number lies in a cell that a scrub can find again.
+//! Fuzzes the lead file reader. Rows must arrive in order, and every phone number must be in a cell that a scrub can
+//! locate again.
 
 #![no_main]
 
@@ -16,7 +17,7 @@ struct Checker {
 
 impl LeadSink for Checker {
     fn table(&mut self, table: LeadTable) -> Result<(), SinkError> {
-        assert!(table.phone_columns.is_sorted_by(|one, next| one < next));
+        assert!(table.phone_columns.is_sorted_by(|previous, next| previous < next));
         assert!(table.phone_columns.last().is_some_and(|last| *last < table.names.len()));
         *self = Self { table, line: 0 };
         Ok(())
@@ -26,7 +27,9 @@ impl LeadSink for Checker {
         assert!(row.line > std::mem::replace(&mut self.line, row.line));
         let cells = self.table.delimiter.map_or(1, |delimiter| cell_spans(row.text, delimiter).count());
         assert!(row.phones.is_sorted_by_key(|phone| phone.column));
-        assert!(row.phones.iter().all(|phone| phone.column < cells && self.table.phone_columns.contains(&phone.column)));
+        assert!(
+            row.phones.iter().all(|phone| phone.column < cells && self.table.phone_columns.contains(&phone.column))
+        );
         Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! Numbers as callers write them, and as lists hold them.
+//! Fuzzes phone number parsing, from client-supplied text and from the integers in lists.
 
 #![no_main]
 
@@ -9,23 +9,23 @@ fuzz_target!(|input: (&str, u64, u16)| {
     let (text, digits, country) = input;
     let parsed = PhoneNumber::parse(text);
     if let Ok(number) = parsed {
-        check(number);
-        assert!(PhoneNumber::parse(&number.to_string()) == Ok(number), "printed and read back");
+        assert_invariants(number);
+        assert!(PhoneNumber::parse(&number.to_string()) == Ok(number), "a formatted number should round-trip");
     }
     if let Err(error) = parsed {
         assert!(!error.to_string().contains("5550100"));
     }
     if let Ok(number) = PhoneNumber::from_national(digits, country) {
-        check(number);
+        assert_invariants(number);
         assert!(number.is_nanp() == (country == 1));
     }
     if let Ok(number) = PhoneNumber::from_u64(digits) {
         assert_eq!(number.to_u64(), digits);
-        check(number);
+        assert_invariants(number);
     }
 });
 
-fn check(number: PhoneNumber) {
+fn assert_invariants(number: PhoneNumber) {
     assert!(PhoneNumber::from_u64(number.to_u64()) == Ok(number));
     assert!(number.block().number(number.line()) == Some(number));
     assert!(number.area().contains(number) && number.area().contains_block(number.block()));

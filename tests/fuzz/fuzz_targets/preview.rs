@@ -1,16 +1,23 @@
-//! A look at the beginning of a file, next to a reading of all of it.
+//! Fuzzes the preview of a list file's first rows, and compares it with a full read.
 
 #![no_main]
 
 use arbitrary::Arbitrary;
 use dnc_files::{Format, Options};
 use dnc_fuzz::content::Content;
-use dnc_fuzz::look;
+use dnc_fuzz::verify_preview;
 use libfuzzer_sys::fuzz_target;
 
 const NAMES: [&str; 3] = ["list.txt", "2026-11-9_201_a.txt", "list.zip"];
-const FORMATS: [Option<Format>; 7] =
-    [None, Some(Format::Vcard), Some(Format::FtcFlat), Some(Format::Digits), Some(Format::Csv), Some(Format::Xml), Some(Format::Change)];
+const FORMATS: [Option<Format>; 7] = [
+    None,
+    Some(Format::Vcard),
+    Some(Format::FtcFlat),
+    Some(Format::Digits),
+    Some(Format::Csv),
+    Some(Format::Xml),
+    Some(Format::Change),
+];
 
 #[derive(Arbitrary, Debug)]
 struct Input<'a> {
@@ -30,5 +37,10 @@ fuzz_target!(|input: Input<'_>| {
         max_line_bytes: 100,
         ..Options::default()
     };
-    look(NAMES[usize::from(input.name) % NAMES.len()], &input.content.bytes(), &options, usize::from(input.rows));
+    verify_preview(
+        NAMES[usize::from(input.name) % NAMES.len()],
+        &input.content.bytes(),
+        &options,
+        usize::from(input.rows),
+    );
 });

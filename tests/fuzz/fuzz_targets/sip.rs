@@ -1,4 +1,4 @@
-//! SIP messages: arbitrary bytes, and a valid INVITE with arbitrary parts.
+//! Fuzzes SIP parsing and responses with arbitrary bytes, and with arbitrary parts inserted into a valid INVITE.
 
 #![no_main]
 
@@ -19,15 +19,15 @@ const TEMPLATE: [&str; 6] = [
 ];
 
 fuzz_target!(|input: &[u8]| {
-    answer(input);
+    verify_response(input);
     let parts = input.split(|byte| *byte == b'|').chain(std::iter::repeat(&[][..]));
     let mut invite: Vec<u8> =
         TEMPLATE.iter().zip(parts).flat_map(|(fixed, part)| [fixed.as_bytes(), part].concat()).collect();
     invite.extend_from_slice(b"\r\n\r\n");
-    answer(&invite);
+    verify_response(&invite);
 });
 
-fn answer(input: &[u8]) {
+fn verify_response(input: &[u8]) {
     let Some(request) = head_bytes(input).and_then(|size| Message::parse(&input[..size]).request) else { return };
     let source = SocketAddr::from(([192, 0, 2, 7], 40_000));
     assert_eq!(request.reply_address(source).ip(), source.ip());
@@ -37,9 +37,10 @@ fn answer(input: &[u8]) {
     let response = request.respond(Response { status, outcome: Some(outcome), ..Response::default() }, source);
 
     let head = response.strip_suffix("\r\nContent-Length: 0\r\n\r\n").expect("a complete response");
-    let known = ["Via:", "From:", "To:", "Call-ID:", "CSeq:", "Contact:", "X-DNC-Verdict:", "Reason:"];
-    let is_known = |line: &str| known.iter().any(|name| line.starts_with(name)) && !line.contains(['\r', '\n']);
-    assert!(head.split("\r\n").skip(1).all(is_known), "the request added a line");
+    let allowed_headers = ["Via:", "From:", "To:", "Call-ID:", "CSeq:", "Contact:", "X-DNC-Verdict:", "Reason:"];
+    let is_allowed =
+        |line: &str| allowed_headers.iter().any(|name| line.starts_with(name)) && !line.contains(['\r', '\n']);
+    assert!(head.split("\r\n").skip(1).all(is_allowed), "the request injected a header line");
     assert!(response.len() <= 4 * input.len() + 256, "the response is far larger than the request");
     let contact = head.split("\r\n").find_map(|line| line.strip_prefix("Contact: "));
     assert_eq!(contact.is_some(), number.is_some());

@@ -1,4 +1,4 @@
-//! Tags.
+//! Fuzzes the parser for XML lists.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! Archives: any bytes, and whole ones with some damage.
+//! Fuzzes the ZIP list reader with arbitrary bytes, and with valid archives that may be corrupted or truncated.
 
 #![no_main]
 
@@ -7,7 +7,7 @@ use std::io::{Cursor, Write};
 use arbitrary::Arbitrary;
 use dnc_files::Options;
 use dnc_fuzz::content::Content;
-use dnc_fuzz::{look, read_twice};
+use dnc_fuzz::{read_twice, verify_preview};
 use libfuzzer_sys::fuzz_target;
 use zip::write::SimpleFileOptions;
 use zip::{CompressionMethod, ZipWriter};
@@ -18,7 +18,7 @@ const NAMES: [&str; 8] =
 #[derive(Arbitrary, Debug)]
 enum Input<'a> {
     Bytes(&'a [u8]),
-    Files { files: Vec<(u8, bool, Content<'a>)>, damage: Vec<(u16, u8)>, cut: Option<u16> },
+    Files { files: Vec<(u8, bool, Content<'a>)>, bit_flips: Vec<(u16, u8)>, truncate_at: Option<u16> },
 }
 
 fuzz_target!(|input: Input<'_>| {
@@ -27,46 +27,47 @@ fuzz_target!(|input: Input<'_>| {
         Input::Bytes(bytes) => {
             let bytes = [b"PK\x03\x04", bytes].concat();
             let _ = read_twice("list.zip", &bytes, &options);
-            look("list.zip", &bytes, &options, 4);
+            verify_preview("list.zip", &bytes, &options, 4);
         }
-        Input::Files { files, damage, cut } => {
+        Input::Files { files, bit_flips: damage, truncate_at: cut } => {
             let files: Vec<_> =
                 files.into_iter().map(|(name, stored, content)| (name, stored, content.bytes())).collect();
-            let Some(mut bytes) = archive(&files) else { return };
-            let is_whole = damage.iter().all(|(_, mask)| *mask == 0) && cut.is_none();
-            for (at, mask) in damage {
-                let at = usize::from(at) % bytes.len();
-                bytes[at] ^= mask;
+            let Some(mut bytes) = build_archive(&files) else { return };
+            let is_intact = bit_flips.iter().all(|(_, mask)| *mask == 0) && truncate_at.is_none();
+            for (offset, mask) in bit_flips {
+                let offset = usize::from(offset) % bytes.len();
+                bytes[offset] ^= mask;
             }
-            if let Some(cut) = cut {
-                bytes.truncate(usize::from(cut) % bytes.len());
+            if let Some(truncate_at) = truncate_at {
+                bytes.truncate(usize::from(truncate_at) % bytes.len());
             }
-            let reading = read_twice("list.zip", &bytes, &options);
-            look("list.zip", &bytes, &options, 4);
-            if let (true, Ok((summary, entries))) = (is_whole, reading) {
-                // An archive is its files, one after the other.
-                let mut one_by_one = Vec::new();
+            let result = read_twice("list.zip", &bytes, &options);
+            verify_preview("list.zip", &bytes, &options, 4);
+            if let (true, Ok((summary, entries))) = (is_intact, result) {
+                // An archive must yield the same entries as its files read in order.
+                let mut expected = Vec::new();
                 for file in &summary.files {
-                    let content = files.iter().find(|(name, ..)| name_of(*name) == file.name);
-                    let (.., content) = content.expect("a file that was put in");
-                    let (_, entries) = read_twice(&file.name, content, &options).expect("a file that was read");
-                    one_by_one.extend(entries);
+                    let content = files.iter().find(|(name, ..)| file_name(*name) == file.name);
+                    let (.., content) = content.expect("the file should be in the archive");
+                    let (_, entries) =
+                        read_twice(&file.name, content, &options).expect("the file should also parse on its own");
+                    expected.extend(entries);
                 }
-                assert_eq!(entries, one_by_one);
+                assert_eq!(entries, expected);
             }
         }
     }
 });
 
-fn name_of(name: u8) -> &'static str {
-    NAMES[usize::from(name) % NAMES.len()]
+fn file_name(index: u8) -> &'static str {
+    NAMES[usize::from(index) % NAMES.len()]
 }
 
-fn archive(files: &[(u8, bool, Vec<u8>)]) -> Option<Vec<u8>> {
+fn build_archive(files: &[(u8, bool, Vec<u8>)]) -> Option<Vec<u8>> {
     let mut writer = ZipWriter::new(Cursor::new(Vec::new()));
     for (name, stored, content) in files {
         let method = if *stored { CompressionMethod::Stored } else { CompressionMethod::Deflated };
-        writer.start_file(name_of(*name), SimpleFileOptions::default().compression_method(method)).ok()?;
+        writer.start_file(file_name(*name), SimpleFileOptions::default().compression_method(method)).ok()?;
         writer.write_all(content).ok()?;
     }
     Some(writer.finish().ok()?.into_inner())

@@ -1,17 +1,17 @@
-//! Contents of files: arbitrary bytes, or lists that are well-formed but for a change here and there. Bytes alone seldom
-//! become a list, and what is behind the first good line would never be met.
+//! Generates list file contents: arbitrary bytes, or well-formed lists with at most one corrupt byte. Random bytes
+//! rarely form a valid list, so on their own they would never reach the code after the first valid line.
 
 use arbitrary::Arbitrary;
 
-/// What a file holds.
+/// The contents of a generated file.
 #[derive(Arbitrary, Debug)]
 pub enum Content<'a> {
     Bytes(&'a [u8]),
-    Lists { form: Form, mark: bool, crlf: bool, rows: Vec<Row>, damage: Option<(u16, u8)> },
+    Lists { list_format: ListFormat, bom: bool, crlf: bool, rows: Vec<Row>, bit_flip: Option<(u16, u8)> },
 }
 
 #[derive(Arbitrary, Debug)]
-pub enum Form {
+pub enum ListFormat {
     Flat,
     Digits,
     Change,
@@ -19,7 +19,7 @@ pub enum Form {
     Xml,
 }
 
-/// A number, a day and an action.
+/// One list row: a phone number, a date and an action.
 #[derive(Arbitrary, Debug, Clone, Copy)]
 pub struct Row {
     number: u32,
@@ -29,46 +29,46 @@ pub struct Row {
 
 impl Content<'_> {
     pub fn bytes(&self) -> Vec<u8> {
-        let (form, mark, crlf, rows, damage) = match self {
+        let (list_format, bom, crlf, rows, bit_flip) = match self {
             Self::Bytes(bytes) => return bytes.to_vec(),
-            Self::Lists { form, mark, crlf, rows, damage } => (form, mark, crlf, rows, damage),
+            Self::Lists { list_format, bom, crlf, rows, bit_flip } => (list_format, bom, crlf, rows, bit_flip),
         };
-        let end = if *crlf { "\r\n" } else { "\n" };
-        let mut text = String::from(if *mark { "\u{feff}" } else { "" });
-        match form {
-            Form::Csv => text.push_str(&format!("name,phone{end}")),
-            Form::Xml => text.push_str(&format!("<list><ac val='201'>{end}")),
+        let newline = if *crlf { "\r\n" } else { "\n" };
+        let mut text = String::from(if *bom { "\u{feff}" } else { "" });
+        match list_format {
+            ListFormat::Csv => text.push_str(&format!("name,phone{newline}")),
+            ListFormat::Xml => text.push_str(&format!("<list><ac val='201'>{newline}")),
             _ => {}
         }
         for row in rows {
             let (national, day) = (row.national(), row.day());
             let action = if row.add { 'A' } else { 'D' };
-            let line = match form {
-                Form::Flat => format!("{},{}", &national[..3], &national[3..]),
-                Form::Digits => national,
-                Form::Change => format!("{national},{day},{action}"),
-                Form::Csv => format!("\"{day}, {action}\",{national}"),
-                Form::Xml => format!("<ph val='{}' />", &national[3..]),
+            let line = match list_format {
+                ListFormat::Flat => format!("{},{}", &national[..3], &national[3..]),
+                ListFormat::Digits => national,
+                ListFormat::Change => format!("{national},{day},{action}"),
+                ListFormat::Csv => format!("\"{day}, {action}\",{national}"),
+                ListFormat::Xml => format!("<ph val='{}' />", &national[3..]),
             };
             text.push_str(&line);
-            text.push_str(end);
+            text.push_str(newline);
         }
-        if matches!(form, Form::Xml) {
+        if matches!(list_format, ListFormat::Xml) {
             text.push_str("</ac></list>");
         }
         let mut bytes = text.into_bytes();
-        if let Some((at, mask)) = damage
+        if let Some((offset, mask)) = bit_flip
             && !bytes.is_empty()
         {
-            let at = usize::from(*at) % bytes.len();
-            bytes[at] ^= mask;
+            let offset = usize::from(*offset) % bytes.len();
+            bytes[offset] ^= mask;
         }
         bytes
     }
 }
 
 impl Row {
-    /// Ten digits. Few numbers, so that many are repeated.
+    /// Returns a 10-digit number from a small range, so that duplicates are common.
     pub fn national(self) -> String {
         format!("201555{:04}", self.number % 10_000)
     }

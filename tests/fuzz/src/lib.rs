@@ -1,9 +1,9 @@
-//! What must hold for any input, whatever target it comes from.
+//! Invariants that the fuzz targets assert for any input.
 //!
-//! A target brings bytes and options; [`read_twice`] and [`look`] read them and panic where a promise of
-//! `dnc_files` is broken. They promise nothing about which inputs are accepted: that is for the tests.
+//! A target supplies bytes and options. [`read_twice`] and [`verify_preview`] parse them, and panic if `dnc_files`
+//! violates its contract. They do not assert which inputs are accepted: regular tests cover that.
 
-#![allow(clippy::unwrap_used, reason = "a panic is what a fuzzer looks for")]
+#![allow(clippy::unwrap_used, reason = "panics report failures to the fuzzer")]
 
 pub mod connection;
 pub mod content;
@@ -13,72 +13,74 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io::Cursor;
 
-use dnc_files::{
-    Action, AmbiguousChange, Changes, Encoding, Entry, ListFileError, ListKind, Options, Preview, Summary, preview, read,
-};
 use dnc_core::number::PhoneNumber;
+use dnc_files::{
+    Action, AmbiguousChange, Changes, Encoding, Entry, ListFileError, ListKind, Options, Preview, Summary, preview,
+    read,
+};
 use jiff::civil::DateTime;
 
-/// A whole reading.
-pub type Reading = Result<(Summary, Vec<Entry>), ListFileError>;
+/// The result of reading a whole list file.
+pub type ReadResult = Result<(Summary, Vec<Entry>), ListFileError>;
 
-/// Options that bring every way to read a number into play, one of them for each content. Lines are short, so that
-/// the buffer is (see `input.rs`) and even a small file is read in several steps.
+/// Picks options by the content's length, so that every way to parse a number is exercised. The short line limit keeps
+/// the read buffer small (see `input.rs`), so even a small file takes several reads.
 pub fn options_for(content: &[u8]) -> Options {
     let (default_country, max_bad_lines) = [(1, 0), (65, 0), (353, 2), (7, 0)][content.len() % 4];
     Options { default_country, max_bad_lines, max_line_bytes: 100, ..Options::default() }
 }
 
-/// Reads the content twice; both readings end in the same, and what they give is in order.
-pub fn read_twice(name: &str, content: &[u8], options: &Options) -> Reading {
-    let (first, again) = (read_once(name, content, options), read_once(name, content, options));
-    match (&first, &again) {
-        (Ok(first), Ok(again)) => assert_eq!(first, again),
-        (Err(first), Err(again)) => assert_eq!(first.to_string(), again.to_string()),
-        _ => panic!("the same content was accepted once and refused once"),
+/// Reads the content twice, and asserts that the result is deterministic and internally consistent.
+pub fn read_twice(name: &str, content: &[u8], options: &Options) -> ReadResult {
+    let (first, second) = (read_once(name, content, options), read_once(name, content, options));
+    match (&first, &second) {
+        (Ok(first), Ok(second)) => assert_eq!(first, second),
+        (Err(first), Err(second)) => assert_eq!(first.to_string(), second.to_string()),
+        _ => panic!("the same content was accepted once and rejected once"),
     }
     match &first {
-        Ok((summary, entries)) => check(summary, entries, options),
-        Err(error) => check_error(error, content),
+        Ok((summary, entries)) => verify_summary(summary, entries, options),
+        Err(error) => assert_no_number_leaked(error, content),
     }
     first
 }
 
-/// Looks at the beginning of the content; what a reading accepts, a look shows.
-pub fn look(name: &str, content: &[u8], options: &Options, rows: usize) {
-    let (first, again) = (show(name, content, options, rows), show(name, content, options, rows));
-    let reading = read_once(name, content, options);
-    match (&first, &again) {
-        (Ok(first), Ok(again)) => assert_eq!(first, again),
-        (Err(first), Err(again)) => assert_eq!(first.to_string(), again.to_string()),
-        _ => panic!("the same content was shown once and refused once"),
+/// Previews the first `rows` rows, and asserts that the preview is deterministic and agrees with a full read.
+pub fn verify_preview(name: &str, content: &[u8], options: &Options, rows: usize) {
+    let (first, second) = (preview_once(name, content, options, rows), preview_once(name, content, options, rows));
+    let full_read = read_once(name, content, options);
+    match (&first, &second) {
+        (Ok(first), Ok(second)) => assert_eq!(first, second),
+        (Err(first), Err(second)) => assert_eq!(first.to_string(), second.to_string()),
+        _ => panic!("the same content was previewed once and rejected once"),
     }
-    let shown = match first {
-        Ok(shown) => shown,
+    let previewed = match first {
+        Ok(previewed) => previewed,
         Err(error) => {
-            check_error(&error, content);
-            assert!(reading.is_err(), "a reading accepts what a look refuses");
+            assert_no_number_leaked(&error, content);
+            assert!(full_read.is_err(), "the full read succeeded but the preview failed");
             return;
         }
     };
-    assert!(shown.files.iter().all(|file| file.entries.len() <= rows));
-    let is_all = shown.total_files == shown.files.len() && shown.files.iter().all(|file| file.is_whole);
-    if is_all && shown.bad_lines.is_empty() {
-        assert!(reading.is_ok(), "a reading refuses what a look shows whole");
+    assert!(previewed.files.iter().all(|file| file.entries.len() <= rows));
+    let is_complete =
+        previewed.total_files == previewed.files.len() && previewed.files.iter().all(|file| file.is_whole);
+    if is_complete && previewed.bad_lines.is_empty() {
+        assert!(full_read.is_ok(), "a complete preview succeeded but the full read failed");
     }
-    let Ok((summary, entries)) = reading else { return };
-    assert_eq!(summary.files.len(), shown.total_files);
-    let mut begin = 0;
-    for (file, shown) in summary.files.iter().zip(&shown.files) {
-        let end = begin + file.numbers as usize;
-        assert_eq!((&file.name, file.format, file.kind), (&shown.name, shown.format, shown.kind));
-        assert!(entries[begin..end].starts_with(&shown.entries));
-        begin = end;
+    let Ok((summary, entries)) = full_read else { return };
+    assert_eq!(summary.files.len(), previewed.total_files);
+    let mut start = 0;
+    for (file, previewed) in summary.files.iter().zip(&previewed.files) {
+        let end = start + file.numbers as usize;
+        assert_eq!((&file.name, file.format, file.kind), (&previewed.name, previewed.format, previewed.kind));
+        assert!(entries[start..end].starts_with(&previewed.entries));
+        start = end;
     }
 }
 
-/// Every line with a digit gave an entry, or several, or was reported or counted as a title: none is lost.
-pub fn no_line_is_lost(content: &[u8], summary: &Summary) {
+/// Asserts that every line with a digit produced at least one entry, was reported as bad, or was counted as a title.
+pub fn assert_no_line_lost(content: &[u8], summary: &Summary) {
     if is_archive(content) || summary.files.iter().any(|file| file.read_as.encoding == Encoding::Utf16) {
         return;
     }
@@ -88,18 +90,18 @@ pub fn no_line_is_lost(content: &[u8], summary: &Summary) {
     assert!(summary.numbers + summary.bad_count + titles >= lines);
 }
 
-/// Settling changes agrees with a map that is told every one of them.
-pub fn settle(entries: &[Entry]) {
+/// Asserts that reducing a change list to the latest action per number agrees with a simple reference model.
+pub fn verify_net_changes(entries: &[Entry]) {
     let mut changes = Changes::with_max(entries.len());
     let mut model: BTreeMap<PhoneNumber, BTreeMap<DateTime, Vec<Action>>> = BTreeMap::new();
     for entry in entries {
-        let Entry::Change(change) = entry else { panic!("a number in a change list") };
+        let Entry::Change(change) = entry else { panic!("a change list yielded a plain number") };
         changes.insert(*change).unwrap();
         model.entry(change.number).or_default().entry(change.at).or_default().push(change.action);
     }
-    let is_clear = |actions: &Vec<Action>| actions.iter().all(|action| *action == actions[0]);
-    let ambiguous = model.values().any(|times| !times.values().all(is_clear));
-    let settled = match changes.latest() {
+    let is_consistent = |actions: &Vec<Action>| actions.iter().all(|action| *action == actions[0]);
+    let ambiguous = model.values().any(|times| !times.values().all(is_consistent));
+    let net = match changes.latest() {
         Ok(latest) => latest.settle(|_, _| true),
         Err(AmbiguousChange { .. }) => {
             assert!(ambiguous);
@@ -107,19 +109,19 @@ pub fn settle(entries: &[Entry]) {
         }
     };
     assert!(!ambiguous);
-    let mut outcome = BTreeMap::new();
-    for block in &settled.blocks {
+    let mut actual = BTreeMap::new();
+    for block in &net.blocks {
         for (lines, action) in [(&block.adds, Action::Add), (&block.drops, Action::Delete)] {
-            outcome.extend(lines.iter().map(|line| (block.block.number(line).unwrap(), action)));
+            actual.extend(lines.iter().map(|line| (block.block.number(line).unwrap(), action)));
         }
     }
     let latest = |times: BTreeMap<DateTime, Vec<Action>>| times.into_values().next_back().unwrap()[0];
     let expected: BTreeMap<_, _> = model.into_iter().map(|(number, times)| (number, latest(times))).collect();
-    assert_eq!(settled.adds + settled.drops, expected.len() as u64);
-    assert!(outcome == expected);
+    assert_eq!(net.adds + net.drops, expected.len() as u64);
+    assert!(actual == expected);
 }
 
-fn read_once(name: &str, content: &[u8], options: &Options) -> Reading {
+fn read_once(name: &str, content: &[u8], options: &Options) -> ReadResult {
     let mut entries = Vec::new();
     let mut sink = |entry| -> Result<(), Infallible> {
         entries.push(entry);
@@ -129,11 +131,11 @@ fn read_once(name: &str, content: &[u8], options: &Options) -> Reading {
     Ok((summary, entries))
 }
 
-fn show(name: &str, content: &[u8], options: &Options, rows: usize) -> Result<Preview, ListFileError> {
+fn preview_once(name: &str, content: &[u8], options: &Options, rows: usize) -> Result<Preview, ListFileError> {
     preview(name, Cursor::new(content), options, rows)
 }
 
-fn check(summary: &Summary, entries: &[Entry], options: &Options) {
+fn verify_summary(summary: &Summary, entries: &[Entry], options: &Options) {
     assert_eq!(summary.numbers, entries.len() as u64);
     assert_eq!(summary.numbers, summary.files.iter().map(|file| file.numbers).sum::<u64>());
     assert!(summary.bad_count <= options.max_bad_lines);
@@ -142,25 +144,26 @@ fn check(summary: &Summary, entries: &[Entry], options: &Options) {
     let mut times = Vec::new();
     for entry in entries {
         let number = entry.number();
-        assert!(PhoneNumber::from_u64(number.to_u64()) == Ok(number), "a number that is none");
+        assert!(PhoneNumber::from_u64(number.to_u64()) == Ok(number), "an entry has an invalid number");
         match (summary.kind, entry) {
             (ListKind::Full, Entry::Number(_)) => {}
             (ListKind::Changes, Entry::Change(change)) => times.push(change.at),
-            _ => panic!("an entry of another kind"),
+            _ => panic!("an entry does not match the list kind"),
         }
     }
     let range = times.iter().min().zip(times.iter().max());
     assert_eq!(summary.times.as_ref().map(|times| (&times.earliest, &times.latest)), range);
 }
 
-/// No error repeats what stands in a file. Names of files in an archive may, so archives are left out.
-fn check_error(error: &ListFileError, content: &[u8]) {
+/// Asserts that the error leaks no phone number from the file. Archives are skipped, because their file names may
+/// contain digits.
+fn assert_no_number_leaked(error: &ListFileError, content: &[u8]) {
     if is_archive(content) {
         return;
     }
-    let said = error.to_string();
-    let has_digits = said.as_bytes().windows(7).any(|text| text.iter().all(u8::is_ascii_digit));
-    assert!(!has_digits, "an error with digits of a number");
+    let message = error.to_string();
+    let has_digits = message.as_bytes().windows(7).any(|text| text.iter().all(u8::is_ascii_digit));
+    assert!(!has_digits, "the error may contain a phone number");
 }
 
 fn is_archive(content: &[u8]) -> bool {

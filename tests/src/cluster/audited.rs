@@ -4,30 +4,31 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 
-use super::{Credentials, Place, Places, Victim};
+use super::{ClusterEnv, Credentials, Placement, ProcessRef};
 use crate::process::Role;
 
-/// The folder of the archive, and the file with its key, in the cluster's folder.
-pub const ARCHIVE: &str = "archive";
+/// The name of the audit archive in the cluster's directory.
+pub const ARCHIVE_DIR: &str = "archive";
 const KEY_FILE: &str = "audit.key";
 
-/// These places, and an archive for all routers, which they add to every so many seconds.
-pub struct Audited<P>(pub P, pub u32);
+/// Wraps an environment to give all routers a shared audit archive. The second field is the archiving interval in
+/// seconds.
+pub struct WithAuditLog<P>(pub P, pub u32);
 
-impl<P: Places> Places for Audited<P> {
-    fn place(&mut self, process: Victim, data: &Path) -> Result<Place> {
-        let mut place = self.0.place(process, data)?;
+impl<P: ClusterEnv> ClusterEnv for WithAuditLog<P> {
+    fn place(&mut self, process: ProcessRef, data_dir: &Path) -> Result<Placement> {
+        let mut placement = self.0.place(process, data_dir)?;
         if process.role == Role::Router {
-            let (archive, key_file) = (data.with_file_name(ARCHIVE), data.with_file_name(KEY_FILE));
+            let (archive, key_file) = (data_dir.with_file_name(ARCHIVE_DIR), data_dir.with_file_name(KEY_FILE));
             std::fs::create_dir_all(&archive)?;
             std::fs::write(&key_file, "07".repeat(32))?;
-            place.around.variables.extend([
+            placement.options.env_vars.extend([
                 ("DNC_AUDIT__PLACE".into(), format!("file://{}", archive.display())),
                 ("DNC_AUDIT__KEY_FILE".into(), key_file.display().to_string()),
                 ("DNC_AUDIT__EVERY_S".into(), self.1.to_string()),
             ]);
         }
-        Ok(place)
+        Ok(placement)
     }
 
     fn binary(&self) -> Result<PathBuf> {

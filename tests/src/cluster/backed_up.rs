@@ -7,32 +7,32 @@ use anyhow::{Context, Result};
 use dnc_proto::v1::ListBackupsRequest;
 use jiff::Timestamp;
 
-use super::{Cluster, Contact, Credentials, Place, Places, Victim};
+use super::{Cluster, ClusterEnv, Credentials, Placement, ProcessRef, RouterEndpoint};
 use crate::process::Role;
 use crate::wait::until;
 
 /// The backup location and its key file, in the cluster's directory.
-const BACKUPS: &str = "backups";
+const BACKUP_DIR: &str = "backups";
 const KEY_FILE: &str = "backup.key";
 /// How long a change may take to reach the backup location.
-const LAG_LIMIT: Duration = Duration::from_secs(30);
+const MAX_BACKUP_LAG: Duration = Duration::from_secs(30);
 
-/// These places, and one backup location for all routers.
-pub struct BackedUp<P>(pub P);
+/// Wraps an environment to give all routers a shared backup location.
+pub struct WithBackup<P>(pub P);
 
-impl<P: Places> Places for BackedUp<P> {
-    fn place(&mut self, process: Victim, data: &Path) -> Result<Place> {
-        let mut place = self.0.place(process, data)?;
+impl<P: ClusterEnv> ClusterEnv for WithBackup<P> {
+    fn place(&mut self, process: ProcessRef, data_dir: &Path) -> Result<Placement> {
+        let mut placement = self.0.place(process, data_dir)?;
         if process.role == Role::Router {
-            let (backups, key_file) = (data.with_file_name(BACKUPS), data.with_file_name(KEY_FILE));
+            let (backups, key_file) = (data_dir.with_file_name(BACKUP_DIR), data_dir.with_file_name(KEY_FILE));
             std::fs::create_dir_all(&backups)?;
             std::fs::write(&key_file, "09".repeat(32))?;
-            place.around.variables.extend([
+            placement.options.env_vars.extend([
                 ("DNC_BACKUP__PLACE".into(), format!("file://{}", backups.display())),
                 ("DNC_BACKUP__KEY_FILE".into(), key_file.display().to_string()),
             ]);
         }
-        Ok(place)
+        Ok(placement)
     }
 
     fn binary(&self) -> Result<PathBuf> {
@@ -45,27 +45,28 @@ impl<P: Places> Places for BackedUp<P> {
 }
 
 impl Cluster {
-    /// The directory of its backups.
+    /// The directory that contains the cluster's backups.
     pub fn backup_directory(&self) -> PathBuf {
-        self.folder().join(BACKUPS)
+        self.dir().join(BACKUP_DIR)
     }
 
-    /// The same as a URL.
-    pub fn backup_place(&self) -> String {
+    /// The backup directory as a `file://` URL.
+    pub fn backup_url(&self) -> String {
         format!("file://{}", self.backup_directory().display())
     }
 
-    /// The file with the key of its backups.
+    /// The file that contains the backup encryption key.
     pub fn backup_key_file(&self) -> PathBuf {
-        self.folder().join(KEY_FILE)
+        self.dir().join(KEY_FILE)
     }
 
     /// Waits until the backup location has everything that was acknowledged until now, and returns that time.
     pub async fn wait_backed_up(&self) -> Result<Timestamp> {
-        let (now, client) = (Timestamp::now(), Contact::client(&self.contacts())?);
-        let id = format!("{:032x}", self.catalog().await?.founding.context("the cluster is not bootstrapped")?.cluster);
-        until(LAG_LIMIT, "the change log to catch up", || async {
-            let logs = client.list_backups(ListBackupsRequest { place: self.backup_place() }).await?.change_logs;
+        let (now, client) = (Timestamp::now(), RouterEndpoint::client(&self.router_endpoints())?);
+        let id =
+            format!("{:032x}", self.catalog().await?.bootstrap.context("the cluster is not bootstrapped")?.cluster);
+        until(MAX_BACKUP_LAG, "the change log to catch up", || async {
+            let logs = client.list_backups(ListBackupsRequest { place: self.backup_url() }).await?.change_logs;
             let log = logs.iter().find(|log| log.cluster_id == id).context("there is no change log")?;
             Ok((log.complete_through.parse::<Timestamp>()? > now).then_some(now))
         })
@@ -76,8 +77,8 @@ impl Cluster {
     pub fn lose_all_data(&mut self) -> Result<()> {
         self.kill_all()?;
         for process in self.meta.iter().chain(&self.nodes) {
-            std::fs::remove_dir_all(&process.data)?;
-            std::fs::create_dir(&process.data)?;
+            std::fs::remove_dir_all(&process.data_dir)?;
+            std::fs::create_dir(&process.data_dir)?;
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! What a test shows to be let into a secured cluster, and the ways to its processes that need it.
+//! Test credentials for a secured cluster, and connections that use them.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -10,18 +10,17 @@ use dnc_tls::{CaFile, Role, Tls};
 use tonic::transport::{Channel, Endpoint};
 
 use super::{Cluster, url};
-use crate::grpc::Router;
+use crate::grpc::RouterClient;
 
-/// How long it may take to open a connection.
-const CONNECT_LIMIT: Duration = Duration::from_secs(2);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long a node or a voter may take to answer; checksums read all that it holds.
-pub(super) const CALL_LIMIT: Duration = Duration::from_secs(20);
+/// The RPC timeout for nodes and meta voters. It is long because computing checksums reads all of a node's data.
+pub(super) const RPC_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// All that a secured cluster asks for.
+/// The credentials for a cluster that requires TLS and API keys.
 #[derive(Clone, Debug)]
 pub struct Credentials {
-    /// What routers are held against.
+    /// The CA that verifies the routers' certificates.
     pub(super) ca: CaFile,
     /// An admin's API key, for routers.
     pub(super) key: String,
@@ -29,29 +28,29 @@ pub struct Credentials {
     pub(super) operator: Tls,
 }
 
-/// A router's address, with the credentials that it asks for.
+/// A router's gRPC address, with the credentials that it requires.
 #[derive(Clone, Debug)]
-pub struct Contact {
+pub struct RouterEndpoint {
     address: SocketAddr,
     credentials: Option<Credentials>,
 }
 
-// === impl Contact ===
+// === impl RouterEndpoint ===
 
-impl Contact {
-    /// A connection to this router alone.
-    pub async fn connect(&self) -> Result<Router> {
+impl RouterEndpoint {
+    /// Connects to this router only, without failover.
+    pub async fn connect(&self) -> Result<RouterClient> {
         match &self.credentials {
-            None => Router::connect(self.address).await,
-            Some(Credentials { ca, key, .. }) => Router::with_key(ca.channel(&endpoint(self.address)?), key),
+            None => RouterClient::connect(self.address).await,
+            Some(Credentials { ca, key, .. }) => RouterClient::with_key(ca.channel(&endpoint(self.address)?), key),
         }
     }
 
-    /// A client of these routers of one cluster, the first one first.
-    pub fn client<'c>(routers: impl IntoIterator<Item = &'c Contact>) -> Result<Client> {
+    /// Creates a client that tries these routers in order. They must belong to the same cluster.
+    pub fn client<'c>(routers: impl IntoIterator<Item = &'c RouterEndpoint>) -> Result<Client> {
         let mut routers = routers.into_iter().peekable();
         let first = *routers.peek().context("there is no router")?;
-        let urls = routers.map(Contact::to_string);
+        let urls = routers.map(RouterEndpoint::to_string);
         Ok(match &first.credentials {
             None => Client::new(urls)?,
             Some(Credentials { ca, key, .. }) => Client::trusting(urls, Some(ca))?.with_key(key)?,
@@ -59,7 +58,7 @@ impl Contact {
     }
 }
 
-impl fmt::Display for Contact {
+impl fmt::Display for RouterEndpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}://{}", if self.credentials.is_some() { "https" } else { "http" }, self.address)
     }
@@ -68,19 +67,19 @@ impl fmt::Display for Contact {
 // === impl Cluster ===
 
 impl Cluster {
-    /// All routers, for callers that outlive a borrow of the cluster.
-    pub fn contacts(&self) -> Vec<Contact> {
-        let contact = |address| Contact { address, credentials: self.credentials.clone() };
-        self.routers.iter().map(|router| contact(router.grpc)).collect()
+    /// Returns the endpoints of all routers, as owned values that do not borrow the cluster.
+    pub fn router_endpoints(&self) -> Vec<RouterEndpoint> {
+        let to_endpoint = |address| RouterEndpoint { address, credentials: self.credentials.clone() };
+        self.routers.iter().map(|router| to_endpoint(router.grpc)).collect()
     }
 
-    /// A connection to a node or a voter, with a deadline on each call. It opens at first use.
+    /// Returns a lazily connected channel to a node or meta voter, with a timeout on each call.
     pub fn channel(&self, address: SocketAddr, role: Role) -> Result<Channel> {
         let tls = self.credentials.as_ref().map(|credentials| credentials.operator.clone()).unwrap_or_default();
-        Ok(tls.channel(&endpoint(address)?.timeout(CALL_LIMIT), role))
+        Ok(tls.channel(&endpoint(address)?.timeout(RPC_TIMEOUT), role))
     }
 }
 
 fn endpoint(address: SocketAddr) -> Result<Endpoint> {
-    Ok(Endpoint::from_shared(url(address))?.connect_timeout(CONNECT_LIMIT))
+    Ok(Endpoint::from_shared(url(address))?.connect_timeout(CONNECT_TIMEOUT))
 }

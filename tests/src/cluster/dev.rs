@@ -1,4 +1,4 @@
-//! `dnc dev`: a whole cluster in one process, for tests that need no more than its router.
+//! Runs `dnc dev`, a whole cluster in one process, for tests that need only the router's API.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -8,79 +8,79 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use tempfile::TempDir;
 
-use super::{LOG_FILTER, READY_LIMIT, launch, lock, wait_healthy};
+use super::{LOG_FILTER, READY_TIMEOUT, launch, lock, wait_healthy};
 use crate::ports;
-use crate::process::{Around, Launch, Process, Role};
+use crate::process::{Process, ProcessOptions, ProcessSpec, Role};
 
-/// How long it may take to end when it is asked to.
-const END_LIMIT: Duration = Duration::from_secs(30);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A cluster in one process, on a data folder that may have been there before.
+/// A single-process cluster, on a new or existing data directory.
 #[derive(Debug)]
-pub struct Dev {
-    /// It answers as a router does.
+pub struct DevCluster {
+    /// The harness treats this process as a router.
     process: Process,
-    _folder: TempDir,
-    // Let go last: the next cluster may start when this one has ended.
+    _dir: TempDir,
+    // Dropped last, so that the next cluster starts only after this one has exited.
     _lock: lock::MachineLock,
 }
 
-// === impl Dev ===
+// === impl DevCluster ===
 
-impl Dev {
-    /// Starts it on this data folder, and waits until it is ready.
-    pub async fn start(binary: &Path, data: &Path) -> Result<Dev> {
-        Dev::start_with(binary, data, &[]).await
+impl DevCluster {
+    /// Starts `dnc dev` on `data_dir`, and waits until it is ready and healthy.
+    pub async fn start(binary: &Path, data_dir: &Path) -> Result<DevCluster> {
+        DevCluster::start_with(binary, data_dir, &[]).await
     }
 
-    /// The same, with more flags and their values.
-    pub async fn start_with(binary: &Path, data: &Path, more: &[(&str, String)]) -> Result<Dev> {
-        let lock = lock::MachineLock::wait().await?;
-        let folder = tempfile::tempdir()?;
+    /// Like [`Self::start`], with additional `(flag, value)` pairs.
+    pub async fn start_with(binary: &Path, data_dir: &Path, extra_flags: &[(&str, String)]) -> Result<DevCluster> {
+        let lock = lock::MachineLock::acquire().await?;
+        let dir = tempfile::tempdir()?;
         let (grpc, http) = (ports::free()?, ports::free()?);
         let flags = [
-            ("--data-dir", data.display().to_string()),
+            ("--data-dir", data_dir.display().to_string()),
             ("--grpc-listen", grpc.to_string()),
             ("--http-listen", http.to_string()),
         ];
-        let flags = flags.into_iter().chain(more.iter().cloned()).flat_map(|(flag, value)| [flag.to_owned(), value]);
-        let process = Process::start(Launch {
+        let flags =
+            flags.into_iter().chain(extra_flags.iter().cloned()).flat_map(|(flag, value)| [flag.to_owned(), value]);
+        let process = Process::start(ProcessSpec {
             role: Role::Router,
             index: 0,
-            binary: launch::keep_binary(binary, folder.path(), "dnc")?,
+            binary: launch::pin_binary(binary, dir.path(), "dnc")?,
             arguments: ["dev".to_owned()].into_iter().chain(flags).collect(),
             grpc,
             http,
-            data: data.to_path_buf(),
-            log: folder.path().join("dev.log"),
+            data_dir: data_dir.to_path_buf(),
+            log: dir.path().join("dev.log"),
             log_filter: LOG_FILTER.to_owned(),
-            around: Around::default(),
+            options: ProcessOptions::default(),
         })?;
-        let mut dev = Dev { process, _folder: folder, _lock: lock };
-        dev.process.wait_ready(READY_LIMIT).await?;
+        let mut dev = DevCluster { process, _dir: dir, _lock: lock };
+        dev.process.wait_ready(READY_TIMEOUT).await?;
         wait_healthy(dev.rest()).await?;
         Ok(dev)
     }
 
-    /// Where its router speaks REST.
+    /// The router's REST address.
     pub fn rest(&self) -> SocketAddr {
         self.process.http
     }
 
-    /// Where its router speaks gRPC.
+    /// The router's gRPC address.
     pub fn grpc(&self) -> SocketAddr {
         self.process.grpc
     }
 
-    /// What it has printed so far.
+    /// Returns the process's stdout and stderr so far.
     pub fn output(&self) -> Result<String> {
         self.process.log_text()
     }
 
-    /// Asks it to end, and waits until it has. Its data stay.
-    pub async fn end(mut self) -> Result<()> {
-        let status = self.process.terminate(END_LIMIT).await?;
-        ensure!(status.success(), "it ended with {status}: {}", fs::read_to_string(&self.process.log)?);
+    /// Sends SIGTERM and waits for a successful exit. The data directory is kept.
+    pub async fn stop(mut self) -> Result<()> {
+        let status = self.process.terminate(SHUTDOWN_TIMEOUT).await?;
+        ensure!(status.success(), "dnc dev exited with {status}: {}", fs::read_to_string(&self.process.log)?);
         Ok(())
     }
 }

@@ -1,82 +1,82 @@
-//! Faults, and the way back from them.
+//! Injects faults into a cluster's processes and waits for recovery.
 
 use std::fmt;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 
-use super::{Cluster, ClusterName, READY_LIMIT, Victim};
+use super::{Cluster, ClusterId, ProcessRef, READY_TIMEOUT};
 use crate::process::Role;
 
-/// What is done to a process.
+/// A temporary failure of one process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// Killed without warning, and started again after this time.
+    /// SIGKILL, followed by a restart.
     Kill {
-        /// How long it stays down.
-        down: Duration,
+        /// How long the process stays down.
+        downtime: Duration,
     },
-    /// Stopped in its tracks, and resumed after this time.
+    /// SIGSTOP, followed by SIGCONT.
     Pause {
-        /// How long it stands still.
-        still: Duration,
+        /// How long the process stays paused.
+        duration: Duration,
     },
 }
 
-/// How a process came back.
+/// The timing of a process's recovery from a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Recovery {
-    /// From its start (or from when it was resumed) until it was ready and, for a node, its replicas had all entries.
-    pub took: Duration,
+    /// The time from restart or resume until the process was ready and, for a node, its replicas had caught up.
+    pub elapsed: Duration,
 }
 
 // === impl Cluster ===
 
 impl Cluster {
-    /// Does a fault to one process, and waits until the cluster is whole again.
-    pub async fn suffer(&mut self, name: &ClusterName, victim: Victim, fault: Fault) -> Result<Recovery> {
-        let recovery = self.fault(name, victim, fault).await;
-        recovery.with_context(|| format!("{fault} {victim}"))
+    /// Injects a fault into one process, and waits until that process has recovered.
+    pub async fn inject_fault(&mut self, cluster_id: &ClusterId, target: ProcessRef, fault: Fault) -> Result<Recovery> {
+        let recovery = self.run_fault(cluster_id, target, fault).await;
+        recovery.with_context(|| format!("{fault} {target}"))
     }
 
-    async fn fault(&mut self, name: &ClusterName, victim: Victim, fault: Fault) -> Result<Recovery> {
-        let process = self.process(victim);
-        // The fault's own length, not a wait for anything.
-        let back = match fault {
-            Fault::Kill { down } => {
+    async fn run_fault(&mut self, cluster_id: &ClusterId, target: ProcessRef, fault: Fault) -> Result<Recovery> {
+        let process = self.process(target);
+        // These sleeps are the fault's duration, not waits for a condition.
+        let resumed_at = match fault {
+            Fault::Kill { downtime } => {
                 process.kill9()?;
-                tokio::time::sleep(down).await;
-                process.run()?;
+                tokio::time::sleep(downtime).await;
+                process.spawn()?;
                 Instant::now()
             }
-            Fault::Pause { still } => {
+            Fault::Pause { duration } => {
                 process.pause()?;
-                tokio::time::sleep(still).await;
+                tokio::time::sleep(duration).await;
                 process.resume()?;
                 Instant::now()
             }
         };
-        process.wait_ready(READY_LIMIT).await?;
-        if victim.role == Role::Node {
-            self.wait_caught_up(name, victim.index).await?;
+        process.wait_ready(READY_TIMEOUT).await?;
+        if target.role == Role::Node {
+            self.wait_caught_up(cluster_id, target.index).await?;
         }
-        Ok(Recovery { took: back.elapsed() })
+        Ok(Recovery { elapsed: resumed_at.elapsed() })
     }
 }
 
-// === impl Victim, Fault ===
+// === impl ProcessRef, Fault ===
 
-impl fmt::Display for Victim {
+impl fmt::Display for ProcessRef {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.role.word(), self.index)
+        write!(f, "{} {}", self.role.as_str(), self.index)
     }
 }
 
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Fault::Kill { down } => write!(f, "kill for {:.1} s", down.as_secs_f64()),
-            Fault::Pause { still } => write!(f, "pause for {:.1} s", still.as_secs_f64()),
+            Fault::Kill { downtime } => write!(f, "kill for {:.1} s", downtime.as_secs_f64()),
+            Fault::Pause { duration } => write!(f, "pause for {:.1} s", duration.as_secs_f64()),
         }
     }
 }

@@ -1,34 +1,35 @@
-//! What each process of a cluster is started with.
+//! Builds the command line and environment of each process in a test cluster.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
-use super::places::{Place, Places};
-use super::{LOG_FILTER, Size, Victim};
-use crate::process::{Launch, Process, Role};
+use super::environment::{ClusterEnv, Placement};
+use super::{ClusterSize, LOG_FILTER, ProcessRef};
+use crate::process::{Process, ProcessSpec, Role};
 
-/// What to start, in this order.
-pub struct Plan {
-    /// The program.
+/// The processes to start for a new cluster.
+pub struct LaunchPlan {
+    /// The binary that all processes run.
     pub binary: PathBuf,
-    /// Meta voters, nodes, routers.
-    pub launches: Vec<Launch>,
+    /// In startup order: meta voters, nodes, routers.
+    pub specs: Vec<ProcessSpec>,
 }
 
-/// Puts a binary into the cluster's folder, so that a build during the test does not change what its processes are started from.
-pub fn keep_binary(built: &Path, folder: &Path, name: &str) -> Result<PathBuf> {
-    let kept = folder.join(name);
-    // Another file system needs a copy.
-    if fs::hard_link(built, &kept).is_err() {
-        fs::copy(built, &kept).with_context(|| format!("copy {}", built.display()))?;
+/// Links or copies a binary into the cluster's directory, so that a rebuild during the test does not affect restarted
+/// processes.
+pub fn pin_binary(source: &Path, dir: &Path, name: &str) -> Result<PathBuf> {
+    let pinned = dir.join(name);
+    // Hard links do not work across file systems.
+    if fs::hard_link(source, &pinned).is_err() {
+        fs::copy(source, &pinned).with_context(|| format!("copy {}", source.display()))?;
     }
-    Ok(kept)
+    Ok(pinned)
 }
 
-/// The shards of an unoptimized binary's cluster. The Raft heartbeats of the default 16 would take most of a core.
-const FEW_SHARDS: u32 = 4;
+/// The shard count for an unoptimized binary. The Raft heartbeats of the default 16 would take most of a core.
+const DEBUG_SHARD_COUNT: u32 = 4;
 
 fn is_unoptimized(binary: &Path) -> bool {
     let version = crate::command::run(&binary.display().to_string(), &["version", "--output", "json"]);
@@ -38,123 +39,140 @@ fn is_unoptimized(binary: &Path) -> bool {
         .is_some_and(|version| version["optimized"] == false)
 }
 
-/// Gives every process its place and its folders.
-pub fn plan(folder: &Path, binary: &Path, size: Size, log_filter: &str, places: &mut dyn Places) -> Result<Plan> {
-    let maker = Maker { folder, binary, log_filter };
-    let mut place = |role, count| -> Result<Vec<Place>> {
-        (0..count).map(|index| places.place(Victim { role, index }, &maker.data(role, index))).collect()
+/// Assigns addresses, directories and flags to every process.
+pub fn plan(
+    dir: &Path,
+    binary: &Path,
+    size: ClusterSize,
+    log_filter: &str,
+    env: &mut dyn ClusterEnv,
+) -> Result<LaunchPlan> {
+    let builder = SpecBuilder { dir, binary, log_filter };
+    let mut placement = |role, count| -> Result<Vec<Placement>> {
+        (0..count).map(|index| env.place(ProcessRef { role, index }, &builder.data_dir(role, index))).collect()
     };
-    let mut voters = place(Role::Meta, size.meta)?;
+    let mut voters = placement(Role::Meta, size.meta)?;
     if is_unoptimized(binary) {
-        // First, so that a test's own setting wins.
+        // Insert at the front, so that a test's own setting overrides this one.
         voters
             .iter_mut()
-            .for_each(|voter| voter.around.variables.insert(0, ("DNC_SHARDS".into(), FEW_SHARDS.to_string())));
+            .for_each(|voter| voter.options.env_vars.insert(0, ("DNC_SHARDS".into(), DEBUG_SHARD_COUNT.to_string())));
     }
-    let nodes = place(Role::Node, size.nodes)?;
-    let routers = place(Role::Router, size.routers)?;
-    let voter_list: Vec<String> = voters.iter().enumerate().map(|(index, place)| listed(index, place)).collect();
+    let nodes = placement(Role::Node, size.nodes)?;
+    let routers = placement(Role::Router, size.routers)?;
+    let voter_list: Vec<String> =
+        voters.iter().enumerate().map(|(index, placement)| voter_entry(index, placement)).collect();
     let voter_list = voter_list.join(",");
-    let meta_list = join(&voters);
-    let node_list = join(&nodes);
-    let mut launches = Vec::new();
-    launches.extend(voters.into_iter().enumerate().map(|(index, place)| maker.voter(index, place, &voter_list)));
-    launches.extend(nodes.into_iter().enumerate().map(|(index, place)| maker.node(index, place, &meta_list)));
-    for (index, place) in routers.into_iter().enumerate() {
-        let flags =
-            [("--grpc-listen", place.grpc.to_string()), ("--meta", meta_list.clone()), ("--nodes", node_list.clone())];
-        launches.push(maker.launch(Role::Router, index, place, &flags));
+    let meta_list = join_grpc_addresses(&voters);
+    let node_list = join_grpc_addresses(&nodes);
+    let mut specs = Vec::new();
+    specs.extend(voters.into_iter().enumerate().map(|(index, placement)| builder.voter(index, placement, &voter_list)));
+    specs.extend(nodes.into_iter().enumerate().map(|(index, placement)| builder.node(index, placement, &meta_list)));
+    for (index, placement) in routers.into_iter().enumerate() {
+        let flags = [
+            ("--grpc-listen", placement.grpc.to_string()),
+            ("--meta", meta_list.clone()),
+            ("--nodes", node_list.clone()),
+        ];
+        specs.push(builder.build(Role::Router, index, placement, &flags));
     }
-    Ok(Plan { binary: binary.to_path_buf(), launches })
+    Ok(LaunchPlan { binary: binary.to_path_buf(), specs })
 }
 
-/// A node that joins a cluster which runs, with these meta voters.
-pub fn node(folder: &Path, binary: &Path, index: usize, meta: &[Process], places: &mut dyn Places) -> Result<Launch> {
-    let maker = Maker { folder, binary, log_filter: LOG_FILTER };
-    let place = places.place(Victim { role: Role::Node, index }, &maker.data(Role::Node, index))?;
+/// Returns the spec of a node that joins a running cluster through the given meta voters.
+pub fn node(
+    dir: &Path,
+    binary: &Path,
+    index: usize,
+    meta: &[Process],
+    env: &mut dyn ClusterEnv,
+) -> Result<ProcessSpec> {
+    let builder = SpecBuilder { dir, binary, log_filter: LOG_FILTER };
+    let placement = env.place(ProcessRef { role: Role::Node, index }, &builder.data_dir(Role::Node, index))?;
     let meta_list = meta.iter().map(|voter| voter.grpc.to_string()).collect::<Vec<_>>().join(",");
-    Ok(maker.node(index, place, &meta_list))
+    Ok(builder.node(index, placement, &meta_list))
 }
 
-/// A voter that is started with all that there are and itself; the others do not know of it.
-pub fn voter(folder: &Path, binary: &Path, meta: &[Process], places: &mut dyn Places) -> Result<Launch> {
-    let maker = Maker { folder, binary, log_filter: LOG_FILTER };
+/// Returns the spec of a new meta voter. Its `--voters` lists the existing voters and itself, but they do not know
+/// about it.
+pub fn voter(dir: &Path, binary: &Path, meta: &[Process], env: &mut dyn ClusterEnv) -> Result<ProcessSpec> {
+    let builder = SpecBuilder { dir, binary, log_filter: LOG_FILTER };
     let index = meta.len();
-    let place = places.place(Victim { role: Role::Meta, index }, &maker.data(Role::Meta, index))?;
-    let known = meta.last().and_then(|voter| voter.flag("--voters")).context("there are voters")?;
-    let list = format!("{known},{}", listed(index, &place));
-    Ok(maker.voter(index, place, &list))
+    let placement = env.place(ProcessRef { role: Role::Meta, index }, &builder.data_dir(Role::Meta, index))?;
+    let existing = meta.last().and_then(|voter| voter.flag("--voters")).context("the cluster has no voters")?;
+    let list = format!("{existing},{}", voter_entry(index, &placement));
+    Ok(builder.voter(index, placement, &list))
 }
 
-/// A voter as lists have it.
-fn listed(index: usize, place: &Place) -> String {
-    format!("{}={}/{}", index + 1, place.grpc, place.raft)
+/// Formats one entry of the `--voters` flag.
+fn voter_entry(index: usize, placement: &Placement) -> String {
+    format!("{}={}/{}", index + 1, placement.grpc, placement.raft)
 }
 
-struct Maker<'a> {
-    folder: &'a Path,
+struct SpecBuilder<'a> {
+    dir: &'a Path,
     binary: &'a Path,
     log_filter: &'a str,
 }
 
-// === impl Maker ===
+// === impl SpecBuilder ===
 
-impl Maker<'_> {
-    fn data(&self, role: Role, index: usize) -> PathBuf {
-        self.folder.join(format!("{}-{index}", role.word()))
+impl SpecBuilder<'_> {
+    fn data_dir(&self, role: Role, index: usize) -> PathBuf {
+        self.dir.join(format!("{}-{index}", role.as_str()))
     }
 
-    fn voter(&self, index: usize, place: Place, voter_list: &str) -> Launch {
+    fn voter(&self, index: usize, placement: Placement, voter_list: &str) -> ProcessSpec {
         let flags = [
             ("--id", (index + 1).to_string()),
-            ("--listen", place.grpc.to_string()),
-            ("--raft-listen", place.raft.to_string()),
+            ("--listen", placement.grpc.to_string()),
+            ("--raft-listen", placement.raft.to_string()),
             ("--voters", voter_list.to_owned()),
         ];
-        self.launch(Role::Meta, index, place, &flags)
+        self.build(Role::Meta, index, placement, &flags)
     }
 
-    fn node(&self, index: usize, place: Place, meta_list: &str) -> Launch {
+    fn node(&self, index: usize, placement: Placement, meta_list: &str) -> ProcessSpec {
         let flags = [
-            ("--listen", place.grpc.to_string()),
-            ("--raft-listen", place.raft.to_string()),
-            ("--advertise", place.grpc.to_string()),
-            ("--advertise-raft", place.raft.to_string()),
+            ("--listen", placement.grpc.to_string()),
+            ("--raft-listen", placement.raft.to_string()),
+            ("--advertise", placement.grpc.to_string()),
+            ("--advertise-raft", placement.raft.to_string()),
             ("--zone", format!("zone-{index}")),
             ("--meta", meta_list.to_owned()),
         ];
-        self.launch(Role::Node, index, place, &flags)
+        self.build(Role::Node, index, placement, &flags)
     }
 
-    fn launch(&self, role: Role, index: usize, place: Place, flags: &[(&str, String)]) -> Launch {
-        let word = role.word();
-        let data = self.data(role, index);
-        let mut arguments = vec![word.to_owned()];
+    fn build(&self, role: Role, index: usize, placement: Placement, flags: &[(&str, String)]) -> ProcessSpec {
+        let role_name = role.as_str();
+        let data_dir = self.data_dir(role, index);
+        let mut arguments = vec![role_name.to_owned()];
         let mut flag = |name: &str, value: String| arguments.extend([name.to_owned(), value]);
-        flag("--http-listen", place.http.to_string());
-        let folder = match role {
+        flag("--http-listen", placement.http.to_string());
+        let dir_flag = match role {
             Role::Meta | Role::Node => "--data-dir",
             Role::Router => "--spool-dir",
         };
-        flag(folder, data.display().to_string());
+        flag(dir_flag, data_dir.display().to_string());
         for (name, value) in flags {
             flag(name, value.clone());
         }
-        Launch {
+        ProcessSpec {
             role,
             index,
             binary: self.binary.to_path_buf(),
             arguments,
-            grpc: place.grpc,
-            http: place.http,
-            log: self.folder.join(format!("{word}-{index}.log")),
-            data,
+            grpc: placement.grpc,
+            http: placement.http,
+            log: self.dir.join(format!("{role_name}-{index}.log")),
+            data_dir,
             log_filter: self.log_filter.to_owned(),
-            around: place.around,
+            options: placement.options,
         }
     }
 }
 
-fn join(places: &[Place]) -> String {
-    places.iter().map(|place| place.grpc.to_string()).collect::<Vec<_>>().join(",")
+fn join_grpc_addresses(placements: &[Placement]) -> String {
+    placements.iter().map(|placement| placement.grpc.to_string()).collect::<Vec<_>>().join(",")
 }

@@ -8,15 +8,15 @@ use anyhow::{Context, Result};
 /// Held while a cluster runs. It is exclusive, except among the tests of nextest, which `.config/nextest.toml` schedules.
 #[derive(Debug)]
 pub struct MachineLock {
-    // The kernel lets the lock go with the file, even if this process is killed.
-    _held: File,
+    // The kernel releases the lock when the file is closed, even if this process is killed.
+    _file: File,
 }
 
 // === impl MachineLock ===
 
 impl MachineLock {
-    /// Waits for whoever runs a cluster now. The runner of the tests limits how long.
-    pub async fn wait() -> Result<MachineLock> {
+    /// Waits for the lock. There is no timeout, because the test runner enforces one.
+    pub async fn acquire() -> Result<MachineLock> {
         let path = env::temp_dir().join("dnc-tests.lock");
         let file = File::options()
             .create(true)
@@ -25,8 +25,8 @@ impl MachineLock {
             .open(&path)
             .with_context(|| format!("open {}", path.display()))?;
         let lock = if env::var_os("NEXTEST").is_some() { File::lock_shared } else { File::lock };
-        let waiting = tokio::task::spawn_blocking(move || lock(&file).map(|()| file));
-        let held = waiting.await.context("wait for the lock")?.with_context(|| format!("lock {}", path.display()))?;
-        Ok(MachineLock { _held: held })
+        let task = tokio::task::spawn_blocking(move || lock(&file).map(|()| file));
+        let locked = task.await.context("wait for the lock")?.with_context(|| format!("lock {}", path.display()))?;
+        Ok(MachineLock { _file: locked })
     }
 }

@@ -1,24 +1,23 @@
-//! A whole cluster of real processes on loopback, in one temporary folder.
+//! A test cluster of real processes on loopback, in one temporary directory.
 //!
-//! [`Cluster::start`] gives one that is ready; faults are done to its processes one by one. A
-//! cluster that is dropped ends all of its processes; its folder, logs and all, is kept and named
-//! unless [`Cluster::passed`] was called. Only one cluster runs on a machine at a time: they measure
-//! time, and would disturb each other.
+//! [`Cluster::start`] returns a ready cluster, and tests inject faults into its individual processes. Dropping a
+//! cluster kills all of its processes. Unless [`Cluster::passed`] was called, its directory with all data and logs is
+//! kept and the path is printed. A machine-wide lock keeps clusters from disturbing each other's timing.
 
 mod audited;
+mod authenticated;
 mod backed_up;
 mod credentials;
 mod dev;
+mod environment;
 mod fault;
-mod guarded;
 mod launch;
 mod lock;
+mod membership;
 mod network;
-mod places;
 mod replicas;
-mod roles;
-pub mod secured;
 mod subscriber;
+pub mod tls;
 mod upgrade;
 
 use std::net::SocketAddr;
@@ -28,32 +27,32 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use tempfile::TempDir;
 
-pub use self::audited::{ARCHIVE, Audited};
-pub use self::backed_up::BackedUp;
-pub use self::credentials::{Contact, Credentials};
-pub use self::dev::Dev;
+pub use self::audited::{ARCHIVE_DIR, WithAuditLog};
+pub use self::authenticated::AuthenticatedEnv;
+pub use self::backed_up::WithBackup;
+pub use self::credentials::{Credentials, RouterEndpoint};
+pub use self::dev::DevCluster;
+pub use self::environment::{ClusterEnv, Loopback, LoopbackWith, Placement};
 pub use self::fault::{Fault, Recovery};
-pub use self::guarded::Guarded;
 pub use self::network::Network;
-pub use self::places::{Loopback, LoopbackWith, Place, Places};
-pub use self::replicas::{ClusterName, ReplicaState};
-pub use self::secured::{Issuing, Securable, Secured};
+pub use self::replicas::{ClusterId, ReplicaState};
 pub use self::subscriber::Subscriber;
+pub use self::tls::{DeferredTlsEnv, IssuerEnv, TlsEnv};
 pub use self::upgrade::wait_healthy;
 use crate::process::{Process, Role};
 
-/// How long a process may take until it is ready, on a machine that is busy.
-pub const READY_LIMIT: Duration = Duration::from_secs(60);
+/// How long a process may take to become ready on a busy machine.
+pub const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What processes log unless a test says otherwise.
+/// The default `DNC_LOG` filter for all processes.
 pub const LOG_FILTER: &str = "info";
 
-/// How often a cluster is started with other ports, if some are taken.
-const TRIES: usize = 3;
+/// Startup is retried with new ports if another program takes one.
+const MAX_START_ATTEMPTS: usize = 3;
 
-/// How many processes of each role.
+/// The number of processes in each role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Size {
+pub struct ClusterSize {
     /// Voters of the meta group.
     pub meta: usize,
     /// Storage nodes.
@@ -73,34 +72,34 @@ pub struct Cluster {
     pub routers: Vec<Process>,
     binary: PathBuf,
     credentials: Option<Credentials>,
-    folder: Option<TempDir>,
-    // Let go last: the next cluster may start when all processes have ended.
+    dir: Option<TempDir>,
+    // Dropped last, so that the next cluster starts only after all processes have exited.
     _lock: Option<lock::MachineLock>,
 }
 
-/// Names one process of a cluster.
+/// Identifies one process of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Victim {
-    /// Its role.
+pub struct ProcessRef {
+    /// The process's role.
     pub role: Role,
-    /// Which one of its role, from 0.
+    /// The zero-based index among the processes of that role.
     pub index: usize,
 }
 
-// === impl Size ===
+// === impl ClusterSize ===
 
-impl Default for Size {
+impl Default for ClusterSize {
     fn default() -> Self {
-        Size { meta: 3, nodes: 3, routers: 2 }
+        ClusterSize { meta: 3, nodes: 3, routers: 2 }
     }
 }
 
-impl Size {
+impl ClusterSize {
     /// All processes: meta voters, then nodes, then routers.
-    pub fn victims(self) -> Vec<Victim> {
+    pub fn process_refs(self) -> Vec<ProcessRef> {
         [(Role::Meta, self.meta), (Role::Node, self.nodes), (Role::Router, self.routers)]
             .into_iter()
-            .flat_map(|(role, count)| (0..count).map(move |index| Victim { role, index }))
+            .flat_map(|(role, count)| (0..count).map(move |index| ProcessRef { role, index }))
             .collect()
     }
 }
@@ -108,71 +107,70 @@ impl Size {
 // === impl Cluster ===
 
 impl Cluster {
-    /// Starts a cluster of the default size and waits until all of it is ready.
+    /// Starts a cluster of the default size and waits until every process is ready.
     pub async fn start() -> Result<Cluster> {
-        Cluster::of(Size::default(), LOG_FILTER).await
+        Cluster::start_locked(ClusterSize::default(), LOG_FILTER).await
     }
 
-    /// Starts a cluster of the default size that logs what `DNC_LOG` would say.
-    pub async fn start_logging(filter: &str) -> Result<Cluster> {
-        Cluster::of(Size::default(), filter).await
+    /// Like [`Self::start`], with `filter` as the value of `DNC_LOG`.
+    pub async fn start_with_log_filter(filter: &str) -> Result<Cluster> {
+        Cluster::start_locked(ClusterSize::default(), filter).await
     }
 
-    async fn of(size: Size, filter: &str) -> Result<Cluster> {
-        let lock = lock::MachineLock::wait().await?;
-        let mut cluster = Cluster::start_beside(size, filter).await?;
+    async fn start_locked(size: ClusterSize, filter: &str) -> Result<Cluster> {
+        let lock = lock::MachineLock::acquire().await?;
+        let mut cluster = Cluster::start_unlocked(size, filter).await?;
         cluster._lock = Some(lock);
         Ok(cluster)
     }
 
-    /// Starts a cluster whose processes live where `places` puts them, and waits until all of it is ready.
-    pub async fn start_in(size: Size, places: &mut dyn Places) -> Result<Cluster> {
-        let lock = lock::MachineLock::wait().await?;
-        let mut cluster = Cluster::start_in_beside(size, places).await?;
+    /// Starts a cluster in the given environment and waits until every process is ready.
+    pub async fn start_in(size: ClusterSize, env: &mut dyn ClusterEnv) -> Result<Cluster> {
+        let lock = lock::MachineLock::acquire().await?;
+        let mut cluster = Cluster::start_unlocked_in(size, env).await?;
         cluster._lock = Some(lock);
         Ok(cluster)
     }
 
-    /// The same, without asking whether another one runs.
-    pub async fn start_in_beside(size: Size, places: &mut dyn Places) -> Result<Cluster> {
-        let mut cluster = Cluster::launch(size, LOG_FILTER, places)?;
-        cluster.wait_ready(READY_LIMIT).await?;
+    /// Like [`Self::start_in`], but without taking the machine-wide lock.
+    pub async fn start_unlocked_in(size: ClusterSize, env: &mut dyn ClusterEnv) -> Result<Cluster> {
+        let mut cluster = Cluster::launch(size, LOG_FILTER, env)?;
+        cluster.wait_ready(READY_TIMEOUT).await?;
         Ok(cluster)
     }
 
-    /// Starts a cluster without asking whether another one runs: for a second one in the same test.
-    pub async fn start_beside(size: Size, filter: &str) -> Result<Cluster> {
-        for _ in 1..TRIES {
+    /// Starts a cluster without taking the machine-wide lock. Use it for a second cluster in the same test.
+    pub async fn start_unlocked(size: ClusterSize, filter: &str) -> Result<Cluster> {
+        for _ in 1..MAX_START_ATTEMPTS {
             let mut cluster = Cluster::launch(size, filter, &mut Loopback)?;
-            match cluster.wait_ready(READY_LIMIT).await {
+            match cluster.wait_ready(READY_TIMEOUT).await {
                 Ok(()) => return Ok(cluster),
-                Err(_) if cluster.lost_a_port() => {
-                    cluster.folder = None;
+                Err(_) if cluster.has_port_conflict() => {
+                    cluster.dir = None;
                 }
                 Err(error) => return Err(error),
             }
         }
         let mut cluster = Cluster::launch(size, filter, &mut Loopback)?;
-        cluster.wait_ready(READY_LIMIT).await?;
+        cluster.wait_ready(READY_TIMEOUT).await?;
         Ok(cluster)
     }
 
-    fn launch(size: Size, filter: &str, places: &mut dyn Places) -> Result<Cluster> {
-        let folder =
-            tempfile::Builder::new().prefix("dnc-tests-").tempdir().context("make a folder for the cluster")?;
-        let binary = launch::keep_binary(&places.binary()?, folder.path(), "dnc")?;
-        let plan = launch::plan(folder.path(), &binary, size, filter, places)?;
+    fn launch(size: ClusterSize, filter: &str, env: &mut dyn ClusterEnv) -> Result<Cluster> {
+        let dir = tempfile::Builder::new().prefix("dnc-tests-").tempdir().context("create the cluster directory")?;
+        let binary = launch::pin_binary(&env.binary()?, dir.path(), "dnc")?;
+        let plan = launch::plan(dir.path(), &binary, size, filter, env)?;
         let mut cluster = Cluster {
             meta: Vec::new(),
             nodes: Vec::new(),
             routers: Vec::new(),
             binary: plan.binary,
-            credentials: places.credentials(),
-            folder: Some(folder),
+            credentials: env.credentials(),
+            dir: Some(dir),
             _lock: None,
         };
-        for launch in plan.launches {
-            let process = Process::start(launch)?;
+        for spec in plan.specs {
+            let process = Process::start(spec)?;
             match process.role {
                 Role::Meta => cluster.meta.push(process),
                 Role::Node => cluster.nodes.push(process),
@@ -182,19 +180,19 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// How many processes of each role there are, running or not.
-    pub fn size(&self) -> Size {
-        Size { meta: self.meta.len(), nodes: self.nodes.len(), routers: self.routers.len() }
+    /// Returns the number of processes in each role, including stopped ones.
+    pub fn size(&self) -> ClusterSize {
+        ClusterSize { meta: self.meta.len(), nodes: self.nodes.len(), routers: self.routers.len() }
     }
 
-    /// One process.
-    pub fn process(&mut self, victim: Victim) -> &mut Process {
-        let processes = match victim.role {
+    /// Returns the given process. Panics if it does not exist.
+    pub fn process(&mut self, target: ProcessRef) -> &mut Process {
+        let processes = match target.role {
             Role::Meta => &mut self.meta,
             Role::Node => &mut self.nodes,
             Role::Router => &mut self.routers,
         };
-        &mut processes[victim.index]
+        &mut processes[target.index]
     }
 
     /// All processes: meta voters, then nodes, then routers.
@@ -203,35 +201,35 @@ impl Cluster {
     }
 
     /// Waits until every process is ready.
-    pub async fn wait_ready(&mut self, limit: Duration) -> Result<()> {
+    pub async fn wait_ready(&mut self, timeout: Duration) -> Result<()> {
         for process in self.processes() {
-            process.wait_ready(limit).await?;
+            process.wait_ready(timeout).await?;
         }
         Ok(())
     }
 
-    /// Kills every process at once, without warning.
+    /// Kills every process with SIGKILL.
     pub fn kill_all(&mut self) -> Result<()> {
         self.processes().try_for_each(Process::kill9)
     }
 
-    /// Asks every process to end, routers first, and waits for each.
-    pub async fn terminate_all(&mut self, limit: Duration) -> Result<()> {
+    /// Stops each process with SIGTERM, routers first, and fails unless it exits successfully within `timeout`.
+    pub async fn terminate_all(&mut self, timeout: Duration) -> Result<()> {
         let mut processes: Vec<_> = self.processes().collect();
         processes.reverse();
         for process in processes {
-            let status = process.terminate(limit).await?;
+            let status = process.terminate(timeout).await?;
             if !status.success() {
-                bail!("{} ended with {status} when it was asked to end", process.name());
+                bail!("{} exited with {status} after SIGTERM", process.name());
             }
         }
         Ok(())
     }
 
-    /// Starts every process again, and waits until all are ready.
-    pub async fn run_all(&mut self) -> Result<()> {
-        self.processes().try_for_each(Process::run)?;
-        self.wait_ready(READY_LIMIT).await
+    /// Starts all processes again after they were stopped, and waits until they are ready.
+    pub async fn start_all(&mut self) -> Result<()> {
+        self.processes().try_for_each(Process::spawn)?;
+        self.wait_ready(READY_TIMEOUT).await
     }
 
     /// The routers' gRPC addresses as URLs.
@@ -239,50 +237,50 @@ impl Cluster {
         self.routers.iter().map(|r| url(r.grpc)).collect()
     }
 
-    /// The folder with all data and logs.
-    pub fn folder(&self) -> &Path {
-        self.folder.as_ref().map(TempDir::path).expect("it is taken only when the cluster is dropped or passed")
+    /// The directory that contains all data and logs.
+    pub fn dir(&self) -> &Path {
+        self.dir.as_ref().map(TempDir::path).expect("only drop() and passed() take the directory")
     }
 
-    /// The program that the processes run.
+    /// The binary that the cluster was started with.
     pub fn binary(&self) -> &Path {
         &self.binary
     }
 
-    /// Says that all went well: the folder is deleted.
+    /// Marks the test as passed: kills all processes and deletes the cluster's directory.
     pub fn passed(mut self) -> Result<()> {
         self.kill_all()?;
-        if let Some(folder) = self.folder.take() {
-            folder.close().context("delete the cluster's folder")?;
+        if let Some(dir) = self.dir.take() {
+            dir.close().context("delete the cluster directory")?;
         }
         Ok(())
     }
 
-    /// Whether some process ended because its port was taken meanwhile.
-    fn lost_a_port(&mut self) -> bool {
+    /// Whether a process exited because another program took its port after it was allocated.
+    fn has_port_conflict(&mut self) -> bool {
         self.processes().any(|process| {
-            let ended = !process.is_running();
+            let exited = !process.is_running();
             let log = process.log_text().unwrap_or_default();
-            ended && log.contains("in use")
+            exited && log.contains("in use")
         })
     }
 }
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        // Each process is ended by its own drop as well; here all go before the folder is named.
+        // Each process is also killed on drop. Kill them now, so that all are gone before the path is printed.
         let _ = self.kill_all();
-        if let Some(folder) = self.folder.take() {
-            let kept = folder.keep();
-            #[allow(clippy::print_stderr, reason = "whoever reads a failed test looks here")]
+        if let Some(dir) = self.dir.take() {
+            let path = dir.keep();
+            #[allow(clippy::print_stderr, reason = "shown in the output of a failed test")]
             {
-                eprintln!("data and logs of the cluster are kept in {}", kept.display());
+                eprintln!("data and logs of the cluster are kept in {}", path.display());
             }
         }
     }
 }
 
-/// An address as a URL for gRPC.
+/// Formats an address as a plaintext gRPC URL.
 pub fn url(address: SocketAddr) -> String {
     format!("http://{address}")
 }

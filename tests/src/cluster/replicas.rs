@@ -1,4 +1,4 @@
-//! What the replicas of a cluster hold, asked of the nodes themselves.
+//! Inspects and compares a cluster's replicas by querying the nodes directly.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -16,38 +16,38 @@ use dnc_tls::Role;
 use tonic::transport::Channel;
 
 use super::Cluster;
-use super::credentials::CALL_LIMIT;
+use super::credentials::RPC_TIMEOUT;
 use crate::wait::until;
 
-/// How long replicas may take until they have all entries, after writes have ended.
-const LEVEL_LIMIT: Duration = Duration::from_secs(60);
+/// How long replicas may take to catch up after writes have stopped.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A cluster's id as calls between its processes name it.
+/// A cluster's ID, formatted for the metadata of internal RPCs.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ClusterName(pub String);
+pub struct ClusterId(pub String);
 
-/// One replica, as its node describes it.
+/// The state of one replica, as reported by its node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReplicaState {
     /// Last entry in its log, as (term, index).
     pub last: (u64, u64),
     /// Last entry that it applied.
     pub applied: (u64, u64),
-    /// Over all that it holds; 0 if it was not asked for.
+    /// The checksum of all of its data, or 0 if none was requested.
     pub checksum: u64,
-    /// Live entries.
+    /// The number of active suppressions (opt-outs).
     pub suppressions: u64,
-    /// Whether its node says that this replica leads.
-    pub leads: bool,
+    /// Whether this replica considers itself the leader.
+    pub is_leader: bool,
 }
 
-// === impl ClusterName ===
+// === impl ClusterId ===
 
-impl ClusterName {
-    /// The metadata of a call that names this cluster.
+impl ClusterId {
+    /// Wraps a message in a request whose metadata carries this cluster ID.
     pub fn request<T>(&self, message: T) -> Result<tonic::Request<T>> {
         let mut request = tonic::Request::new(message);
-        let value = self.0.parse().context("a cluster's id is plain text")?;
+        let value = self.0.parse().context("the cluster ID is not valid metadata")?;
         request.metadata_mut().insert(CLUSTER_KEY, value);
         Ok(request)
     }
@@ -56,29 +56,29 @@ impl ClusterName {
 // === impl Cluster ===
 
 impl Cluster {
-    /// The catalog, from the first meta voter that gives it.
+    /// Fetches the catalog from the first meta voter that responds.
     pub async fn catalog(&self) -> Result<Catalog> {
-        let mut last = None;
+        let mut last_error = None;
         for voter in &self.meta {
-            match catalog_of(self.channel(voter.grpc, Role::Meta)?)
+            match fetch_catalog(self.channel(voter.grpc, Role::Meta)?)
                 .await
-                .with_context(|| format!("ask {}", voter.name()))
+                .with_context(|| format!("query {}", voter.name()))
             {
                 Ok(catalog) => return Ok(catalog),
-                Err(error) => last = Some(error),
+                Err(error) => last_error = Some(error),
             }
         }
-        Err(last.context("there are no meta voters")?)
+        Err(last_error.context("there are no meta voters")?)
     }
 
-    /// Waits until a new cluster has raised its feature level, as it does by itself some seconds after its start, and all
-    /// routers know it: from then on the catalog changes when somebody changes it.
+    /// Waits until a new cluster has raised its feature level, which happens automatically a few seconds after startup,
+    /// and all routers have seen that. Afterward the catalog changes only on request.
     pub async fn wait_settled(&self) -> Result<()> {
         let mut routers = Vec::new();
-        for router in self.contacts() {
+        for router in self.router_endpoints() {
             routers.push(router.connect().await?);
         }
-        until(LEVEL_LIMIT, "the feature level to rise", || async {
+        until(CATCH_UP_TIMEOUT, "the feature level to rise", || async {
             let catalog = self.catalog().await?;
             for router in &routers {
                 if router.registries().await?.revision != catalog.revision {
@@ -90,34 +90,34 @@ impl Cluster {
         .await
     }
 
-    /// The cluster's id.
-    pub async fn name(&self) -> Result<ClusterName> {
+    /// Fetches the cluster's ID from the catalog.
+    pub async fn id(&self) -> Result<ClusterId> {
         let catalog = self.catalog().await?;
-        let founding = catalog.founding.context("the cluster is not founded yet")?;
-        Ok(ClusterName(format!("{:032x}", founding.cluster)))
+        let bootstrap = catalog.bootstrap.context("the cluster is not bootstrapped yet")?;
+        Ok(ClusterId(format!("{:032x}", bootstrap.cluster)))
     }
 
-    /// What each node says of its replicas: by shard, then by the node's place in this cluster.
+    /// Fetches the state of all replicas, keyed by shard and then by node index.
     pub async fn replicas(
         &self,
-        name: &ClusterName,
+        cluster_id: &ClusterId,
         checksums: bool,
     ) -> Result<BTreeMap<u32, BTreeMap<usize, ReplicaState>>> {
         let mut shards: BTreeMap<u32, BTreeMap<usize, ReplicaState>> = BTreeMap::new();
         for node in &self.nodes {
-            let answer = self
-                .replicas_of(node.grpc, name, checksums)
+            let response = self
+                .node_replicas(node.grpc, cluster_id, checksums)
                 .await
-                .with_context(|| format!("ask {} for its replicas", node.name()))?;
-            for replica in answer.replicas {
-                let at =
+                .with_context(|| format!("query the replicas of {}", node.name()))?;
+            for replica in response.replicas {
+                let term_and_index =
                     |position: Option<dnc_proto::internal::LogPosition>| position.map_or((0, 0), |p| (p.term, p.index));
                 let state = ReplicaState {
-                    last: at(replica.last),
-                    applied: at(replica.applied),
+                    last: term_and_index(replica.last),
+                    applied: term_and_index(replica.applied),
                     checksum: replica.checksum,
                     suppressions: replica.suppressions,
-                    leads: replica.leader == answer.node,
+                    is_leader: replica.leader == response.node,
                 };
                 shards.entry(replica.shard).or_default().insert(node.index, state);
             }
@@ -125,36 +125,37 @@ impl Cluster {
         Ok(shards)
     }
 
-    /// How many shards each node leads, by its own word. Nodes that do not answer are left out.
-    pub async fn led(&self, name: &ClusterName) -> BTreeMap<usize, usize> {
-        let mut led = BTreeMap::new();
+    /// Returns how many shards each node reports leading, by node index. Unreachable nodes are omitted.
+    pub async fn leader_counts(&self, cluster_id: &ClusterId) -> BTreeMap<usize, usize> {
+        let mut counts = BTreeMap::new();
         for node in &self.nodes {
-            if let Ok(answer) = self.replicas_of(node.grpc, name, false).await {
-                led.insert(node.index, answer.replicas.iter().filter(|r| r.leader == answer.node).count());
+            if let Ok(response) = self.node_replicas(node.grpc, cluster_id, false).await {
+                counts.insert(node.index, response.replicas.iter().filter(|r| r.leader == response.node).count());
             }
         }
-        led
+        counts
     }
 
-    /// Waits until every replica has applied all that any replica of its shard has in its log.
-    pub async fn wait_level(&self, name: &ClusterName) -> Result<()> {
-        self.wait_level_of(name, self.nodes.len().min(3)).await
+    /// Waits until every replica has applied the newest log entry of any replica of its shard.
+    pub async fn wait_in_sync(&self, cluster_id: &ClusterId) -> Result<()> {
+        self.wait_in_sync_with(cluster_id, self.nodes.len().min(3)).await
     }
 
-    /// The same where each shard has at least so many replicas: fewer than three while one is lost for good.
-    pub async fn wait_level_of(&self, name: &ClusterName, replicas_min: usize) -> Result<()> {
-        until(LEVEL_LIMIT, "all replicas to have all entries", || async {
-            let shards = self.replicas(name, false).await?;
+    /// Like [`Self::wait_in_sync`], but requires only `min_replicas` per shard, such as when a node is permanently
+    /// lost.
+    pub async fn wait_in_sync_with(&self, cluster_id: &ClusterId, min_replicas: usize) -> Result<()> {
+        until(CATCH_UP_TIMEOUT, "all replicas to have all entries", || async {
+            let shards = self.replicas(cluster_id, false).await?;
             if shards.is_empty() {
                 bail!("no node has a replica yet");
             }
             for (shard, replicas) in &shards {
                 let newest = replicas.values().map(|r| r.last).max().unwrap_or_default();
-                if replicas.len() < replicas_min {
+                if replicas.len() < min_replicas {
                     bail!("shard {shard} has {} replicas", replicas.len());
                 }
-                if let Some((node, behind)) = replicas.iter().find(|(_, r)| r.applied != newest) {
-                    bail!("shard {shard} on node {node} has applied {:?} of {newest:?}", behind.applied);
+                if let Some((node, lagging)) = replicas.iter().find(|(_, r)| r.applied != newest) {
+                    bail!("shard {shard} on node {node} has applied {:?} of {newest:?}", lagging.applied);
                 }
             }
             Ok(Some(()))
@@ -162,47 +163,47 @@ impl Cluster {
         .await
     }
 
-    /// Waits until one node has applied all that any replica had in its log when this was asked.
-    pub async fn wait_caught_up(&self, name: &ClusterName, node: usize) -> Result<()> {
-        self.wait_caught_up_where(name, &format!("node {node} to catch up"), |replicas| {
+    /// Waits until a node has applied every entry that was in any replica's log at the time of this call.
+    pub async fn wait_caught_up(&self, cluster_id: &ClusterId, node: usize) -> Result<()> {
+        self.wait_caught_up_where(cluster_id, &format!("node {node} to catch up"), |replicas| {
             vec![replicas.get(&node).copied()]
         })
         .await
     }
 
-    /// Waits until each shard has so many replicas, and all of them have applied all that any of them had in its log
-    /// when this was asked. Others may write meanwhile.
-    pub async fn wait_all_caught_up(&self, name: &ClusterName, replicas_min: usize) -> Result<()> {
-        self.wait_caught_up_where(name, "all replicas to catch up", |replicas| {
-            let missing = replicas_min.saturating_sub(replicas.len());
+    /// Waits until each shard has at least `min_replicas`, and all have applied every entry that was in any of their
+    /// logs at the time of this call. Concurrent writes are allowed.
+    pub async fn wait_all_caught_up(&self, cluster_id: &ClusterId, min_replicas: usize) -> Result<()> {
+        self.wait_caught_up_where(cluster_id, "all replicas to catch up", |replicas| {
+            let missing = min_replicas.saturating_sub(replicas.len());
             replicas.values().copied().map(Some).chain(std::iter::repeat_n(None, missing)).collect()
         })
         .await
     }
 
-    /// `whose` gives the replicas of a shard that must catch up; nothing for one that is not there.
+    /// `select` returns the replicas of a shard that must catch up, with `None` for each missing one.
     async fn wait_caught_up_where(
         &self,
-        name: &ClusterName,
-        what: &str,
-        whose: impl Fn(&BTreeMap<usize, ReplicaState>) -> Vec<Option<ReplicaState>>,
+        cluster_id: &ClusterId,
+        description: &str,
+        select: impl Fn(&BTreeMap<usize, ReplicaState>) -> Vec<Option<ReplicaState>>,
     ) -> Result<()> {
-        let goal = until(LEVEL_LIMIT, what, || async {
-            let shards = self.replicas(name, false).await?;
+        let target = until(CATCH_UP_TIMEOUT, description, || async {
+            let shards = self.replicas(cluster_id, false).await?;
             let newest = |replicas: &BTreeMap<usize, ReplicaState>| replicas.values().map(|r| r.last).max();
-            let goal: BTreeMap<u32, (u64, u64)> =
+            let target: BTreeMap<u32, (u64, u64)> =
                 shards.iter().filter_map(|(shard, replicas)| Some((*shard, newest(replicas)?))).collect();
-            Ok((!goal.is_empty()).then_some(goal))
+            Ok((!target.is_empty()).then_some(target))
         })
         .await?;
-        until(LEVEL_LIMIT, what, || async {
-            let shards = self.replicas(name, false).await?;
-            let none = BTreeMap::new();
-            for (shard, goal) in &goal {
-                for replica in whose(shards.get(shard).unwrap_or(&none)) {
+        until(CATCH_UP_TIMEOUT, description, || async {
+            let shards = self.replicas(cluster_id, false).await?;
+            let empty = BTreeMap::new();
+            for (shard, target) in &target {
+                for replica in select(shards.get(shard).unwrap_or(&empty)) {
                     let applied = replica.map(|r| r.applied);
-                    if applied < Some(*goal) {
-                        bail!("a replica of shard {shard} has applied {applied:?}, and {goal:?} was written");
+                    if applied < Some(*target) {
+                        bail!("a replica of shard {shard} has applied {applied:?}, and {target:?} was written");
                     }
                 }
             }
@@ -211,33 +212,34 @@ impl Cluster {
         .await
     }
 
-    /// Makes sure that all replicas of each shard hold the same. No caller may write meanwhile. Gives
-    /// the live entries of all shards together.
-    pub async fn compare_replicas(&self, name: &ClusterName) -> Result<u64> {
-        self.compare_replicas_of(name, self.nodes.len().min(3)).await
+    /// Verifies that all replicas of each shard have identical data, and returns the total number of active
+    /// suppressions. No client may write concurrently.
+    pub async fn compare_replicas(&self, cluster_id: &ClusterId) -> Result<u64> {
+        self.compare_replicas_with(cluster_id, self.nodes.len().min(3)).await
     }
 
-    /// The same where each shard has at least so many replicas.
-    pub async fn compare_replicas_of(&self, name: &ClusterName, replicas_min: usize) -> Result<u64> {
-        // Elections and an audit log write entries of their own, and a node says where it stands before it sums up. So a look counts
-        // only if the replicas of each shard stood at one entry, and still do afterwards.
-        let shards = until(LEVEL_LIMIT, "replicas that stand at the same entry", || async {
-            self.wait_level_of(name, replicas_min).await?;
-            let (shards, after) = (self.replicas(name, true).await?, self.replicas(name, false).await?);
-            let level = shards.iter().all(|(shard, replicas)| {
-                let again = after.get(shard).into_iter().flat_map(|replicas| replicas.values());
-                let mut positions = replicas.values().chain(again).map(|r| r.applied);
+    /// Like [`Self::compare_replicas`], but requires only `min_replicas` per shard.
+    pub async fn compare_replicas_with(&self, cluster_id: &ClusterId, min_replicas: usize) -> Result<u64> {
+        // Elections and the audit log append their own entries, and a node reads its log position before it computes
+        // the checksum. A sample is therefore valid only if each shard's replicas were at the same position, and still
+        // are afterward.
+        let shards = until(CATCH_UP_TIMEOUT, "replicas to reach the same log position", || async {
+            self.wait_in_sync_with(cluster_id, min_replicas).await?;
+            let (shards, after) = (self.replicas(cluster_id, true).await?, self.replicas(cluster_id, false).await?);
+            let in_sync = shards.iter().all(|(shard, replicas)| {
+                let resampled = after.get(shard).into_iter().flat_map(|replicas| replicas.values());
+                let mut positions = replicas.values().chain(resampled).map(|r| r.applied);
                 let first = positions.next();
                 positions.all(|position| Some(position) == first)
             });
-            Ok(level.then_some(shards))
+            Ok(in_sync.then_some(shards))
         })
         .await?;
         let mut suppressions = 0;
         for (shard, replicas) in &shards {
-            let mut all = replicas.values();
-            let first = all.next().context("a shard has replicas")?;
-            if !all.all(|r| (r.checksum, r.suppressions) == (first.checksum, first.suppressions)) {
+            let mut states = replicas.values();
+            let first = states.next().context("the shard has no replicas")?;
+            if !states.all(|r| (r.checksum, r.suppressions) == (first.checksum, first.suppressions)) {
                 bail!("the replicas of shard {shard} differ: {replicas:?}");
             }
             suppressions += first.suppressions;
@@ -245,17 +247,22 @@ impl Cluster {
         Ok(suppressions)
     }
 
-    /// The replicas of one node.
-    pub async fn replicas_of(&self, node: SocketAddr, name: &ClusterName, checksums: bool) -> Result<ReplicasResponse> {
-        let request = name.request(ReplicasRequest { checksums })?;
-        let answer = NodeServiceClient::new(self.channel(node, Role::Node)?).replicas(request).await?;
-        Ok(answer.into_inner())
+    /// Fetches the state of one node's replicas.
+    pub async fn node_replicas(
+        &self,
+        node: SocketAddr,
+        cluster_id: &ClusterId,
+        checksums: bool,
+    ) -> Result<ReplicasResponse> {
+        let request = cluster_id.request(ReplicasRequest { checksums })?;
+        let response = NodeServiceClient::new(self.channel(node, Role::Node)?).replicas(request).await?;
+        Ok(response.into_inner())
     }
 }
 
-async fn catalog_of(voter: Channel) -> Result<Catalog> {
+async fn fetch_catalog(voter: Channel) -> Result<Catalog> {
     let request = WatchRequest::default();
-    let asking = async {
+    let fetch = async {
         let mut client = MetaServiceClient::new(voter);
         let mut events = client.watch(request).await?.into_inner();
         while let Some(event) = events.message().await? {
@@ -265,5 +272,5 @@ async fn catalog_of(voter: Channel) -> Result<Catalog> {
         }
         bail!("the watch ended without a catalog")
     };
-    tokio::time::timeout(CALL_LIMIT, asking).await.with_context(|| format!("no catalog within {CALL_LIMIT:?}"))?
+    tokio::time::timeout(RPC_TIMEOUT, fetch).await.with_context(|| format!("no catalog within {RPC_TIMEOUT:?}"))?
 }

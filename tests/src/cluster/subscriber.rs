@@ -1,4 +1,4 @@
-//! A subscriber to events over a WebSocket, who goes on with its cursor on the next router when one fails.
+//! A WebSocket event subscriber. When a router fails, it resumes from its cursor on the next one.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -17,45 +17,45 @@ use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
 use super::{Cluster, Credentials};
 
-/// Time to find a router, and for one to answer.
-const LIMIT: Duration = Duration::from_secs(60);
-const ATTEMPT: Duration = Duration::from_secs(20);
+/// The timeouts for subscribing overall, and for one attempt on one router.
+const SUBSCRIBE_TIMEOUT: Duration = Duration::from_secs(60);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(20);
 
-trait Wire: AsyncRead + AsyncWrite + Unpin + Send {}
-impl<T: AsyncRead + AsyncWrite + Unpin + Send> Wire for T {}
+trait Transport: AsyncRead + AsyncWrite + Unpin + Send {}
+impl<T: AsyncRead + AsyncWrite + Unpin + Send> Transport for T {}
 
-/// A subscriber.
+/// An event subscriber that reconnects automatically.
 pub struct Subscriber {
     routers: Vec<SocketAddr>,
     credentials: Option<Credentials>,
     filters: Value,
     cursor: String,
-    socket: Option<WebSocketStream<Box<dyn Wire>>>,
-    /// The reasons that routers have given for sending it away.
-    pub closed: Vec<String>,
+    socket: Option<WebSocketStream<Box<dyn Transport>>>,
+    /// The reasons that routers gave for closing the stream.
+    pub close_reasons: Vec<String>,
 }
 
 // === impl Cluster ===
 
 impl Cluster {
-    /// One with these filters, who tries the first router first. It has not subscribed yet.
+    /// Creates a subscriber with these filters, which tries the routers in order. It does not connect yet.
     pub fn subscriber(&self, filters: Value) -> Subscriber {
         let (routers, credentials) =
             (self.routers.iter().map(|router| router.http).collect(), self.credentials.clone());
-        Subscriber { routers, credentials, filters, cursor: String::new(), socket: None, closed: Vec::new() }
+        Subscriber { routers, credentials, filters, cursor: String::new(), socket: None, close_reasons: Vec::new() }
     }
 }
 
 // === impl Subscriber ===
 
 impl Subscriber {
-    /// Subscribes on the first router that takes it.
+    /// Subscribes on the first router that accepts the subscription.
     pub async fn subscribe(&mut self) -> Result<()> {
-        let deadline = Instant::now() + LIMIT;
+        let deadline = Instant::now() + SUBSCRIBE_TIMEOUT;
         loop {
-            match timeout(ATTEMPT, self.try_subscribe()).await.context("no answer").flatten() {
+            match timeout(ATTEMPT_TIMEOUT, self.try_subscribe()).await.context("no response").flatten() {
                 Err(_) if Instant::now() < deadline => self.routers.rotate_left(1),
-                done => return done.context("subscribe"),
+                result => return result.context("subscribe"),
             }
             sleep(Duration::from_millis(rand::random_range(10..500))).await;
         }
@@ -63,10 +63,10 @@ impl Subscriber {
 
     async fn try_subscribe(&mut self) -> Result<()> {
         let mut request = format!("ws://{}/ws/dnc", self.routers[0]).into_client_request()?;
-        let wire: Box<dyn Wire> = match &self.credentials {
+        let transport: Box<dyn Transport> = match &self.credentials {
             None => Box::new(TcpStream::connect(self.routers[0]).await?),
             Some(Credentials { ca, key, .. }) => {
-                // As a browser does it.
+                // Pass the API key as a subprotocol, as a browser does.
                 request
                     .headers_mut()
                     .insert("sec-websocket-protocol", format!("cloudevents.json, dnc.key.{key}").parse()?);
@@ -74,23 +74,23 @@ impl Subscriber {
             }
         };
         let config = WebSocketConfig::default().read_buffer_size(4 << 10);
-        let socket = self.socket.insert(client_async_with_config(request, wire, Some(config)).await?.0);
-        let asked = json!({ "type": "subscribe", "filters": self.filters, "cursor": self.cursor });
-        socket.send(Message::text(asked.to_string())).await?;
-        let answer = self.read().await.context("the router has left")?;
-        ensure!(answer["type"] == "dnc.stream.subscribed", "{answer}");
+        let socket = self.socket.insert(client_async_with_config(request, transport, Some(config)).await?.0);
+        let subscription = json!({ "type": "subscribe", "filters": self.filters, "cursor": self.cursor });
+        socket.send(Message::text(subscription.to_string())).await?;
+        let response = self.read().await.context("the router closed the connection")?;
+        ensure!(response["type"] == "dnc.stream.subscribed", "{response}");
         Ok(())
     }
 
-    /// The next event or gap.
+    /// Returns the next event or gap notice, resubscribing if the connection is lost.
     pub async fn next(&mut self) -> Result<Value> {
         loop {
             let Some(event) = self.read().await else {
                 self.subscribe().await?;
                 continue;
             };
-            match event["type"].as_str().context("an event has a type")? {
-                "dnc.stream.closing" => self.closed.extend(event["data"]["reason"].as_str().map(String::from)),
+            match event["type"].as_str().context("the event has no type")? {
+                "dnc.stream.closing" => self.close_reasons.extend(event["data"]["reason"].as_str().map(String::from)),
                 "dnc.stream.bookmark" => {}
                 _ => return Ok(event),
             }

@@ -1,6 +1,6 @@
-//! Another program for a cluster that is there: all processes at once, or one after the other.
+//! Switches a running cluster to another binary, with a full stop or a rolling restart.
 //!
-//! Nothing here asks a process for more than callers and operators can: the program may be another release's.
+//! This module uses only public interfaces, because the binary may be from another release.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -8,41 +8,42 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 
-use super::{Cluster, READY_LIMIT, Victim, launch};
+use super::{Cluster, ProcessRef, READY_TIMEOUT, launch};
 use crate::http;
 use crate::wait::until;
 
-/// How long a process may take to end when it is asked to.
-const END_LIMIT: Duration = Duration::from_secs(30);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
 
 // === impl Cluster ===
 
 impl Cluster {
-    /// Puts a program into the cluster's folder under this name. Processes can be started from it there, whatever is built meanwhile.
-    pub fn keep_binary(&self, built: &Path, name: &str) -> Result<PathBuf> {
-        launch::keep_binary(built, self.folder(), name)
+    /// Links or copies a binary into the cluster's directory as `name`, so that a rebuild during the test does not
+    /// affect it.
+    pub fn pin_binary(&self, source: &Path, name: &str) -> Result<PathBuf> {
+        launch::pin_binary(source, self.dir(), name)
     }
 
-    /// Stops all processes, and starts them from this program.
-    pub async fn exchange_all(&mut self, binary: &Path) -> Result<()> {
-        self.terminate_all(END_LIMIT).await?;
+    /// Stops all processes, restarts them with `binary`, and waits until the cluster is healthy.
+    pub async fn restart_all_with_binary(&mut self, binary: &Path) -> Result<()> {
+        self.terminate_all(SHUTDOWN_TIMEOUT).await?;
         self.processes().for_each(|process| process.set_binary(binary));
-        self.run_all().await?;
+        self.start_all().await?;
         self.wait_healthy().await
     }
 
-    /// Stops one process and starts it from this program, as an operator does: the next one may follow when this returns.
-    pub async fn exchange(&mut self, victim: Victim, binary: &Path) -> Result<()> {
-        let process = self.process(victim);
-        let status = process.terminate(END_LIMIT).await?;
-        ensure!(status.success(), "{victim} ended with {status} when it was asked to end");
+    /// Gracefully restarts one process with `binary`, as in a rolling upgrade. When this returns, the next process can
+    /// be restarted.
+    pub async fn restart_with_binary(&mut self, target: ProcessRef, binary: &Path) -> Result<()> {
+        let process = self.process(target);
+        let status = process.terminate(SHUTDOWN_TIMEOUT).await?;
+        ensure!(status.success(), "{target} exited with {status} after SIGTERM");
         process.set_binary(binary);
-        process.run()?;
-        process.wait_ready(READY_LIMIT).await?;
-        self.wait_healthy().await.with_context(|| format!("after {victim} was started from {}", binary.display()))
+        process.spawn()?;
+        process.wait_ready(READY_TIMEOUT).await?;
+        self.wait_healthy().await.with_context(|| format!("after {target} was started from {}", binary.display()))
     }
 
-    /// Waits until every router says that the cluster is healthy.
+    /// Waits until every router reports that the cluster is healthy.
     pub async fn wait_healthy(&self) -> Result<()> {
         for router in &self.routers {
             wait_healthy(router.http).await?;
@@ -51,9 +52,9 @@ impl Cluster {
     }
 }
 
-/// Waits until a router says that its cluster is healthy: every replica answers, and every shard has a leader.
+/// Waits until a router reports that its cluster is healthy: every replica responds, and every shard has a leader.
 pub async fn wait_healthy(router: SocketAddr) -> Result<()> {
-    until(READY_LIMIT, "a healthy cluster", || async {
+    until(READY_TIMEOUT, "a healthy cluster", || async {
         let status = http::get(router, "/api/v1/cluster/status").await?.json()?;
         if status["healthy"] != true {
             bail!("{}", status["problems"]);

@@ -1,8 +1,8 @@
-//! Decides whether a history keeps the promises of the cluster.
+//! Validates a history of checks, suppressions (opt-outs) and removals against the cluster's guarantees.
 //!
-//! Every number is looked at on its own. For each check the checker asks two questions: must the
-//! number be listed, and may it be? Writes of unknown outcome widen what may be, and never narrow
-//! what must be beyond what was acknowledged.
+//! Each phone number is validated independently. For each check, the checker determines whether the number must be
+//! LISTED and whether it may be. A write with an unknown outcome only allows more results: requirements come from
+//! acknowledged writes alone.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,36 +10,36 @@ use std::time::Duration;
 use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::{Cause, Verdict};
 
-use super::event::{Event, Moment, Operation, Outcome, TWO_REVISIONS, World};
-use super::report::{Kind, Report, Violation};
+use super::event::{Event, GroundTruth, MIXED_REVISIONS_ERROR, Moment, Operation, Outcome};
+use super::report::{Report, Violation, ViolationKind};
 
-/// How long a released number may still be LISTED: until a replica that was asked has applied the
-/// release, which a leader that is lost meanwhile puts off by an election or two.
-const GRACE: Duration = Duration::from_secs(10);
+/// How long a number may still be LISTED after a removal. The queried replica must first apply the removal, which a
+/// leader failure can delay by an election or two.
+const REMOVAL_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
-/// Checks a history. `sweep` are the checks made at its end, after all writes have ended and all
-/// replicas have caught up; `deadline` is the time in which a check must be answered.
-pub fn check(world: &World, history: &[Event], sweep: &[Event], deadline: Duration) -> Report {
+/// Validates a history. `sweep` contains the final checks, made after all writes have finished and all replicas have
+/// caught up. `deadline` is the maximum latency of a check.
+pub fn check(truth: &GroundTruth, history: &[Event], sweep: &[Event], deadline: Duration) -> Report {
     let mut report = Report::default();
     let mut writes: BTreeMap<PhoneNumber, Writes<'_>> = BTreeMap::new();
     for event in history.iter().chain(sweep) {
         report.counts.add(event);
         let writes = writes.entry(event.number).or_default();
         match event.operation {
-            // A refused write never took effect, so it explains nothing.
-            Operation::Suppress(Outcome::Refused) | Operation::Release(Outcome::Refused) => {}
+            // A rejected write never took effect, so it cannot justify any result.
+            Operation::Suppress(Outcome::Rejected) | Operation::Remove(Outcome::Rejected) => {}
             Operation::Suppress(_) => writes.suppressions.push(event),
-            Operation::Release(_) => writes.releases.push(event),
+            Operation::Remove(_) => writes.removals.push(event),
             Operation::Check(_) => {}
         }
     }
-    let none = Writes::default();
-    for (event, last) in history.iter().map(|event| (event, false)).chain(sweep.iter().map(|event| (event, true))) {
-        if let Operation::Check(answer) = &event.operation {
-            let writes = writes.get(&event.number).unwrap_or(&none);
-            let right = Right::of(world, writes, event, last);
-            if let Some((kind, why)) = right.broken_by(answer, event, last, deadline) {
-                report.violations.push(Violation { kind, check: event.clone(), why });
+    let no_writes = Writes::default();
+    for (event, in_sweep) in history.iter().map(|event| (event, false)).chain(sweep.iter().map(|event| (event, true))) {
+        if let Operation::Check(result) = &event.operation {
+            let writes = writes.get(&event.number).unwrap_or(&no_writes);
+            let expected = Expectation::for_check(truth, writes, event, in_sweep);
+            if let Some((kind, reason)) = expected.find_violation(result, event, in_sweep, deadline) {
+                report.violations.push(Violation { kind, check: event.clone(), reason });
             }
         }
     }
@@ -50,22 +50,22 @@ pub fn check(world: &World, history: &[Event], sweep: &[Event], deadline: Durati
 #[derive(Default)]
 struct Writes<'a> {
     suppressions: Vec<&'a Event>,
-    releases: Vec<&'a Event>,
+    removals: Vec<&'a Event>,
 }
 
-/// What would be a right answer to a check.
-struct Right {
-    /// Why it must be LISTED, if it must.
-    must_list: Option<MustList>,
-    /// Whether it may be LISTED.
+/// The valid results of one check.
+struct Expectation {
+    /// The reason that the number must be LISTED, if any.
+    must_list: Option<ListingReason>,
+    /// Whether LISTED is a valid result.
     may_list: bool,
-    /// The answer if nothing lists it.
-    otherwise: Verdict,
+    /// The correct verdict if the number is not listed.
+    unlisted_verdict: Verdict,
 }
 
 /// Why a number must be listed.
-enum MustList {
-    /// An imported list names it.
+enum ListingReason {
+    /// The number is on an imported list.
     Imported,
     /// A suppression was acknowledged at this moment, and nothing can have removed it.
     SuppressedAt(Moment),
@@ -75,99 +75,103 @@ enum MustList {
 
 impl Writes<'_> {
     /// The acknowledged suppression that must still be in effect during the check, if there is one.
-    fn standing(&self, check: &Event) -> Option<&Event> {
+    fn required_suppression(&self, check: &Event) -> Option<&Event> {
         self.suppressions.iter().copied().find(|suppression| {
-            acknowledged(suppression)
+            is_acknowledged(suppression)
                 && suppression.ended < check.started
-                && !self.releases.iter().any(|release| may_remove(release, suppression, check.ended))
+                && !self.removals.iter().any(|removal| may_remove(removal, suppression, check.ended))
         })
     }
 
-    /// Whether some suppression may be in effect during the check. A replica may show a removed entry
-    /// a little longer, which is the safe side; in the final sweep a release must have worked.
-    fn may_stand(&self, check: &Event, last: bool) -> bool {
-        let grace = if last { Duration::ZERO } else { GRACE };
+    /// Whether any suppression may be in effect during the check. A replica may briefly still return a removed entry,
+    /// which is safe. The final sweep allows no such grace period.
+    fn may_be_suppressed(&self, check: &Event, in_sweep: bool) -> bool {
+        let grace = if in_sweep { Duration::ZERO } else { REMOVAL_GRACE_PERIOD };
         self.suppressions.iter().any(|suppression| {
-            let removed = acknowledged(suppression)
-                && self.releases.iter().any(|release| {
-                    acknowledged(release)
-                        && release.started > suppression.ended
-                        && release.ended < check.started
-                        && check.started.since(release.ended) >= grace
+            let removed = is_acknowledged(suppression)
+                && self.removals.iter().any(|removal| {
+                    is_acknowledged(removal)
+                        && removal.started > suppression.ended
+                        && removal.ended < check.started
+                        && check.started.since(removal.ended) >= grace
                 });
             suppression.started < check.ended && !removed
         })
     }
 }
 
-fn acknowledged(write: &Event) -> bool {
-    matches!(write.operation, Operation::Suppress(Outcome::Acknowledged) | Operation::Release(Outcome::Acknowledged))
+fn is_acknowledged(write: &Event) -> bool {
+    matches!(write.operation, Operation::Suppress(Outcome::Acknowledged) | Operation::Remove(Outcome::Acknowledged))
 }
 
-/// Whether a release may have removed a suppression before `until`. One that was acknowledged took
-/// effect before its end, late retries of it included: it cannot remove what began after that.
-fn may_remove(release: &Event, suppression: &Event, until: Moment) -> bool {
-    let over_before = acknowledged(release) && release.ended < suppression.started;
-    release.started < until && !over_before
+/// Whether a removal may have deleted a suppression before `until`. An acknowledged removal took effect before it
+/// returned, so neither it nor a late retry of it can delete a suppression that started afterward.
+fn may_remove(removal: &Event, suppression: &Event, until: Moment) -> bool {
+    let finished_before = is_acknowledged(removal) && removal.ended < suppression.started;
+    removal.started < until && !finished_before
 }
 
-// === impl Right ===
+// === impl Expectation ===
 
-impl Right {
-    fn of(world: &World, writes: &Writes<'_>, check: &Event, last: bool) -> Right {
-        let imported = world.listed.contains(&check.number);
+impl Expectation {
+    fn for_check(truth: &GroundTruth, writes: &Writes<'_>, check: &Event, in_sweep: bool) -> Expectation {
+        let imported = truth.listed.contains(&check.number);
         let must_list = if imported {
-            Some(MustList::Imported)
+            Some(ListingReason::Imported)
         } else {
-            writes.standing(check).map(|suppression| MustList::SuppressedAt(suppression.ended))
+            writes.required_suppression(check).map(|suppression| ListingReason::SuppressedAt(suppression.ended))
         };
-        let covered = world.covered.contains(&check.number.area());
-        Right {
-            may_list: must_list.is_some() || writes.may_stand(check, last),
+        let covered = truth.covered.contains(&check.number.area());
+        Expectation {
+            may_list: must_list.is_some() || writes.may_be_suppressed(check, in_sweep),
             must_list,
-            otherwise: if covered { Verdict::Clear } else { Verdict::Unknown(Cause::NotCovered) },
+            unlisted_verdict: if covered { Verdict::Clear } else { Verdict::Unknown(Cause::NotCovered) },
         }
     }
 
-    /// The promise that an answer breaks, the gravest first.
-    fn broken_by(
+    /// Returns the most serious violation in a check's result, if any, with an explanation.
+    fn find_violation(
         &self,
-        answer: &Result<Verdict, String>,
+        result: &Result<Verdict, String>,
         check: &Event,
-        last: bool,
+        in_sweep: bool,
         deadline: Duration,
-    ) -> Option<(Kind, String)> {
-        let late = check.took() > deadline;
-        match (answer, &self.must_list) {
-            (Ok(Verdict::Clear), Some(MustList::Imported)) => {
-                Some((Kind::FalseClear, "an imported list names it".into()))
+    ) -> Option<(ViolationKind, String)> {
+        let late = check.latency() > deadline;
+        match (result, &self.must_list) {
+            (Ok(Verdict::Clear), Some(ListingReason::Imported)) => {
+                Some((ViolationKind::FalseClear, "the number is on an imported list".into()))
             }
             (Ok(Verdict::Unknown(Cause::Unavailable)), _) => {
-                Some((Kind::FailedCheck, "too few replicas answered".into()))
+                Some((ViolationKind::FailedCheck, "too few replicas responded".into()))
             }
-            (Ok(Verdict::Listed), _) if !self.may_list => {
-                Some((Kind::WrongListed, format!("nothing lists it: {:?} is right", self.otherwise)))
-            }
-            (Ok(verdict), Some(MustList::SuppressedAt(at))) if *verdict != Verdict::Listed => {
-                let why = format!("a suppression was acknowledged at {at} and never released");
+            (Ok(Verdict::Listed), _) if !self.may_list => Some((
+                ViolationKind::FalseListed,
+                format!("the number is not listed: expected {:?}", self.unlisted_verdict),
+            )),
+            (Ok(verdict), Some(ListingReason::SuppressedAt(time))) if *verdict != Verdict::Listed => {
+                let reason = format!("a suppression was acknowledged at {time} and never removed");
                 let kind = match verdict {
-                    _ if last => Kind::Lost,
-                    Verdict::Clear => Kind::FalseClear,
-                    Verdict::Listed | Verdict::Unknown(_) => Kind::FailedCheck,
+                    _ if in_sweep => ViolationKind::LostSuppression,
+                    Verdict::Clear => ViolationKind::FalseClear,
+                    Verdict::Listed | Verdict::Unknown(_) => ViolationKind::FailedCheck,
                 };
-                Some((kind, why))
+                Some((kind, reason))
             }
-            (Ok(Verdict::Unknown(_)), Some(MustList::Imported)) => {
-                Some((Kind::FailedCheck, "an imported list names it".into()))
+            (Ok(Verdict::Unknown(_)), Some(ListingReason::Imported)) => {
+                Some((ViolationKind::FailedCheck, "the number is on an imported list".into()))
             }
-            (Ok(verdict), None) if *verdict != Verdict::Listed && *verdict != self.otherwise => {
-                Some((Kind::FailedCheck, format!("{:?} is right", self.otherwise)))
+            (Ok(verdict), None) if *verdict != Verdict::Listed && *verdict != self.unlisted_verdict => {
+                Some((ViolationKind::FailedCheck, format!("expected {:?}", self.unlisted_verdict)))
             }
-            (Err(error), _) if error == TWO_REVISIONS => {
-                Some((Kind::TwoRevisions, "all numbers of a bulk are judged alike".into()))
+            (Err(error), _) if error == MIXED_REVISIONS_ERROR => Some((
+                ViolationKind::MixedRevisions,
+                "all numbers in a bulk check must be evaluated at one revision".into(),
+            )),
+            (Err(_), _) => Some((ViolationKind::FailedCheck, "the check returned an error".into())),
+            (Ok(_), _) if late => {
+                Some((ViolationKind::FailedCheck, format!("the response took {:?}", check.latency())))
             }
-            (Err(_), _) => Some((Kind::FailedCheck, "it ended in an error".into())),
-            (Ok(_), _) if late => Some((Kind::FailedCheck, format!("it was answered after {:?}", check.took()))),
             (Ok(_), _) => None,
         }
     }

@@ -1,4 +1,4 @@
-//! What is recorded of each operation.
+//! The records that make up a test's history of client operations.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -8,63 +8,63 @@ use dnc_core::area::Area;
 use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::Verdict;
 
-/// A moment of the history: nanoseconds since it began, by one monotonic clock for all clients.
+/// Nanoseconds since the start of the history, on one monotonic clock shared by all clients.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Moment(pub u64);
 
-/// One operation as its caller saw it.
+/// One operation, as observed by its client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
-    /// Which client.
+    /// The client's index.
     pub client: u32,
-    /// The number that it is about.
+    /// The phone number that was checked or written.
     pub number: PhoneNumber,
-    /// When the caller began it.
+    /// When the client sent the request.
     pub started: Moment,
-    /// When the caller knew, or gave up.
+    /// When the client received the result or stopped waiting.
     pub ended: Moment,
-    /// What it was, and what came of it.
+    /// The operation and its result.
     pub operation: Operation,
 }
 
-/// What a check of a bulk ends in that was answered by more than one revision of the catalog.
-pub const TWO_REVISIONS: &str = "one bulk was judged by several revisions";
+/// The error recorded when one bulk check was evaluated at more than one catalog revision.
+pub const MIXED_REVISIONS_ERROR: &str = "one bulk check was evaluated at several revisions";
 
-/// An operation and what came of it.
+/// An operation and its result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
-    /// A check, and its verdict, or the error that it ended in.
+    /// A check, with its verdict or error message.
     Check(Result<Verdict, String>),
-    /// A number was to be suppressed.
+    /// A request to add a suppression (opt-out).
     Suppress(Outcome),
-    /// All suppressions of a number were to be released.
-    Release(Outcome),
+    /// A request to remove all suppressions of a number.
+    Remove(Outcome),
 }
 
-/// What became of a write, as far as its caller knows.
+/// The outcome of a write, as far as its client knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// Done: it took effect between its start and its end.
+    /// The write took effect between its start and its end.
     Acknowledged,
-    /// Not done, and never will be.
-    Refused,
-    /// It may have taken effect, may still do so at any later time, or never.
+    /// The write did not take effect and never will.
+    Rejected,
+    /// The write may have taken effect, may do so at any later time, or never.
     Unknown,
 }
 
-/// The truth that no operation of the history changes.
+/// The list data, which no operation in the history changes.
 #[derive(Clone, Debug, Default)]
-pub struct World {
-    /// Numbers on the lists that were imported before the history began.
+pub struct GroundTruth {
+    /// Numbers on the lists that were imported before the history started.
     pub listed: BTreeSet<PhoneNumber>,
-    /// Areas that those lists cover.
+    /// The area codes that those lists cover.
     pub covered: BTreeSet<Area>,
 }
 
 // === impl Moment ===
 
 impl Moment {
-    /// How long after an earlier moment; zero if it was not earlier.
+    /// The time elapsed since `earlier`, saturating at zero.
     pub fn since(self, earlier: Moment) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
     }
@@ -79,8 +79,8 @@ impl fmt::Display for Moment {
 // === impl Event ===
 
 impl Event {
-    /// How long its caller waited.
-    pub fn took(&self) -> Duration {
+    /// How long the client waited.
+    pub fn latency(&self) -> Duration {
         self.ended.since(self.started)
     }
 }

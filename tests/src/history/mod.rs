@@ -1,9 +1,8 @@
-//! What callers saw of a cluster, and whether it may be so.
+//! Histories of client operations, and a checker that validates them against the cluster's guarantees.
 //!
-//! A history is a list of operations, each with the moments at which its caller began and ended it,
-//! and what the caller was told. Nothing in this room talks to a cluster or reads a clock: the
-//! checker is a pure function, so that it can itself be tested with planted mistakes. Start at
-//! [`Event`] for what is recorded and at [`check`] for what must hold.
+//! A history is a list of operations, each with its start time, its end time and the result that the client saw. This
+//! module does not contact a cluster or read a clock. The checker is a pure function, so it can itself be tested with
+//! deliberately wrong histories. See [`Event`] for the recorded data and [`check`] for the rules.
 
 mod checker;
 mod event;
@@ -14,5 +13,5 @@ mod report;
 mod tests;
 
 pub use self::checker::check;
-pub use self::event::{Event, Moment, Operation, Outcome, TWO_REVISIONS, World};
-pub use self::report::{Counts, Kind, Report, Violation};
+pub use self::event::{Event, GroundTruth, MIXED_REVISIONS_ERROR, Moment, Operation, Outcome};
+pub use self::report::{Counts, Report, Violation, ViolationKind};

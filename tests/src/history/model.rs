@@ -1,8 +1,7 @@
-//! A cluster that keeps its promises, as small as can be: it makes histories that the checker must accept.
+//! A minimal model of a correct cluster. It generates histories that the checker must accept.
 //!
-//! Each operation takes effect at one point. For those whose caller was answered the point lies
-//! between their start and their end; those of unknown outcome take effect at any time after their
-//! start, or never.
+//! Each operation takes effect atomically. If the client received a response, that happens between the operation's
+//! start and end. An operation with an unknown outcome takes effect at any time after its start, or never.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,95 +11,103 @@ use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::{Cause, Verdict};
 use proptest::prelude::*;
 
-use super::event::{Event, Moment, Operation, Outcome, World};
+use super::event::{Event, GroundTruth, Moment, Operation, Outcome};
 
-/// Deadline of the model's checks: longer than any of them takes.
+/// Longer than any of the model's checks takes.
 pub const DEADLINE: Duration = Duration::from_nanos(1_000);
 
-/// What a caller is going to do, before the model says what comes of it.
+/// A client operation whose result the model has yet to determine.
 #[derive(Clone, Copy, Debug)]
-pub struct Plan {
+pub struct PlannedOperation {
     number: usize,
-    act: Act,
+    action: Action,
     started: u64,
-    took: u64,
-    /// Where between start and end it takes effect, in percent.
-    point: u64,
+    duration: u64,
+    /// When the operation takes effect, as a percentage of its duration.
+    effect_percent: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Act {
+enum Action {
     Check,
     Suppress,
-    Release,
-    /// The caller never learns what became of it; it takes effect so long after its start, or never.
-    LostSuppress(Option<u64>),
-    LostRelease(Option<u64>),
-    RefusedSuppress,
+    Remove,
+    /// The client never learns the outcome. The write takes effect after this delay, or never if it is `None`.
+    UnknownSuppress(Option<u64>),
+    UnknownRemove(Option<u64>),
+    RejectedSuppress,
 }
 
-/// Numbers of the model: listed, two that are covered and not listed, not covered.
+/// The model's 4 numbers: 1 listed, 2 covered but not listed, and 1 not covered by any list.
 pub fn numbers() -> Vec<PhoneNumber> {
     ["2015550100", "2015550101", "2015550102", "3035550100"]
         .iter()
-        .map(|text| PhoneNumber::parse(text).expect("a number"))
+        .map(|text| PhoneNumber::parse(text).expect("valid number"))
         .collect()
 }
 
-/// The lists of the model.
-pub fn world() -> World {
-    World { listed: [numbers()[0]].into(), covered: [Area::nanp(201).expect("an area")].into() }
+/// The model's list data.
+pub fn ground_truth() -> GroundTruth {
+    GroundTruth { listed: [numbers()[0]].into(), covered: [Area::nanp(201).expect("valid area code")].into() }
 }
 
-/// Any plans.
-pub fn plans() -> impl Strategy<Value = Vec<Plan>> {
-    let act = prop_oneof![
-        6 => Just(Act::Check),
-        3 => Just(Act::Suppress),
-        2 => Just(Act::Release),
-        1 => proptest::option::of(0u64..2_000).prop_map(Act::LostSuppress),
-        1 => proptest::option::of(0u64..2_000).prop_map(Act::LostRelease),
-        1 => Just(Act::RefusedSuppress),
+/// A strategy for arbitrary sequences of operations.
+pub fn plans() -> impl Strategy<Value = Vec<PlannedOperation>> {
+    let action = prop_oneof![
+        6 => Just(Action::Check),
+        3 => Just(Action::Suppress),
+        2 => Just(Action::Remove),
+        1 => proptest::option::of(0u64..2_000).prop_map(Action::UnknownSuppress),
+        1 => proptest::option::of(0u64..2_000).prop_map(Action::UnknownRemove),
+        1 => Just(Action::RejectedSuppress),
     ];
-    let plan = (0usize..4, act, 0u64..2_000, 2u64..400, 1u64..100)
-        .prop_map(|(number, act, started, took, point)| Plan { number, act, started, took, point });
+    let plan = (0usize..4, action, 0u64..2_000, 2u64..400, 1u64..100).prop_map(
+        |(number, action, started, duration, effect_percent)| PlannedOperation {
+            number,
+            action,
+            started,
+            duration,
+            effect_percent,
+        },
+    );
     proptest::collection::vec(plan, 0..80)
 }
 
-/// Carries the plans out: the history, and the sweep at its end.
-pub fn run(plans: &[Plan]) -> (Vec<Event>, Vec<Event>) {
-    let world = world();
+/// Executes the operations. Returns the history, and a final sweep that checks every number.
+pub fn run(plans: &[PlannedOperation]) -> (Vec<Event>, Vec<Event>) {
+    let truth = ground_truth();
     let numbers = numbers();
-    let mut by_point: Vec<(u64, &Plan)> = plans.iter().filter_map(|p| Some((p.takes_effect()?, p))).collect();
-    by_point.sort_by_key(|(point, _)| *point);
-    let mut standing: BTreeMap<PhoneNumber, u32> = BTreeMap::new();
+    let mut by_effect_time: Vec<(u64, &PlannedOperation)> =
+        plans.iter().filter_map(|p| Some((p.effect_time()?, p))).collect();
+    by_effect_time.sort_by_key(|(time, _)| *time);
+    let mut suppressed: BTreeMap<PhoneNumber, u32> = BTreeMap::new();
     let mut history: Vec<Event> = Vec::new();
-    for (_, plan) in by_point {
+    for (_, plan) in by_effect_time {
         let number = numbers[plan.number];
-        let operation = match plan.act {
-            Act::Check => Operation::Check(Ok(verdict(&world, &standing, number))),
-            Act::Suppress | Act::LostSuppress(_) => {
-                *standing.entry(number).or_default() += 1;
-                match plan.act {
-                    Act::Suppress => Operation::Suppress(Outcome::Acknowledged),
+        let operation = match plan.action {
+            Action::Check => Operation::Check(Ok(verdict(&truth, &suppressed, number))),
+            Action::Suppress | Action::UnknownSuppress(_) => {
+                *suppressed.entry(number).or_default() += 1;
+                match plan.action {
+                    Action::Suppress => Operation::Suppress(Outcome::Acknowledged),
                     _ => Operation::Suppress(Outcome::Unknown),
                 }
             }
-            Act::Release | Act::LostRelease(_) => {
-                standing.remove(&number);
-                match plan.act {
-                    Act::Release => Operation::Release(Outcome::Acknowledged),
-                    _ => Operation::Release(Outcome::Unknown),
+            Action::Remove | Action::UnknownRemove(_) => {
+                suppressed.remove(&number);
+                match plan.action {
+                    Action::Remove => Operation::Remove(Outcome::Acknowledged),
+                    _ => Operation::Remove(Outcome::Unknown),
                 }
             }
-            Act::RefusedSuppress => Operation::Suppress(Outcome::Refused),
+            Action::RejectedSuppress => Operation::Suppress(Outcome::Rejected),
         };
         history.push(plan.event(number, operation));
     }
-    // Those that never took effect were begun all the same.
-    for plan in plans.iter().filter(|p| p.takes_effect().is_none()) {
-        let operation = match plan.act {
-            Act::LostRelease(_) => Operation::Release(Outcome::Unknown),
+    // Writes that never took effect were still sent, so they belong in the history.
+    for plan in plans.iter().filter(|p| p.effect_time().is_none()) {
+        let operation = match plan.action {
+            Action::UnknownRemove(_) => Operation::Remove(Outcome::Unknown),
             _ => Operation::Suppress(Outcome::Unknown),
         };
         history.push(plan.event(numbers[plan.number], operation));
@@ -112,34 +119,42 @@ pub fn run(plans: &[Plan]) -> (Vec<Event>, Vec<Event>) {
             number: *number,
             started: Moment(10_000),
             ended: Moment(10_001),
-            operation: Operation::Check(Ok(verdict(&world, &standing, *number))),
+            operation: Operation::Check(Ok(verdict(&truth, &suppressed, *number))),
         })
         .collect();
     (history, sweep)
 }
 
-fn verdict(world: &World, standing: &BTreeMap<PhoneNumber, u32>, number: PhoneNumber) -> Verdict {
-    if world.listed.contains(&number) || standing.contains_key(&number) {
+fn verdict(truth: &GroundTruth, suppressed: &BTreeMap<PhoneNumber, u32>, number: PhoneNumber) -> Verdict {
+    if truth.listed.contains(&number) || suppressed.contains_key(&number) {
         Verdict::Listed
-    } else if world.covered.contains(&number.area()) {
+    } else if truth.covered.contains(&number.area()) {
         Verdict::Clear
     } else {
         Verdict::Unknown(Cause::NotCovered)
     }
 }
 
-// === impl Plan ===
+// === impl PlannedOperation ===
 
-impl Plan {
-    fn takes_effect(&self) -> Option<u64> {
-        match self.act {
-            Act::LostSuppress(after) | Act::LostRelease(after) => after.map(|after| (self.started + 1 + after) * 100),
-            // In hundredths, so that the point lies strictly within.
-            _ => Some(self.started * 100 + self.took * self.point),
+impl PlannedOperation {
+    fn effect_time(&self) -> Option<u64> {
+        match self.action {
+            Action::UnknownSuppress(delay) | Action::UnknownRemove(delay) => {
+                delay.map(|delay| (self.started + 1 + delay) * 100)
+            }
+            // Scaled by 100, so that the time is strictly between the start and the end.
+            _ => Some(self.started * 100 + self.duration * self.effect_percent),
         }
     }
 
     fn event(&self, number: PhoneNumber, operation: Operation) -> Event {
-        Event { client: 0, number, started: Moment(self.started), ended: Moment(self.started + self.took), operation }
+        Event {
+            client: 0,
+            number,
+            started: Moment(self.started),
+            ended: Moment(self.started + self.duration),
+            operation,
+        }
     }
 }

@@ -1,64 +1,64 @@
-//! What the checker found.
+//! The history checker's report: operation counts and violated guarantees.
 
 use std::fmt;
 use std::time::Duration;
 
 use super::event::{Event, Operation, Outcome};
 
-/// How many violations a report prints in full; the rest is counted.
-const PRINTED: usize = 20;
+/// Further violations are only counted.
+const MAX_PRINTED_VIOLATIONS: usize = 20;
 
-/// What kind of promise was broken.
+/// The guarantee that a check violated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Kind {
-    /// CLEAR against a list, or against a suppression that was acknowledged before the check began.
+pub enum ViolationKind {
+    /// CLEAR for a number that is on a list, or whose suppression was acknowledged before the check started.
     FalseClear,
-    /// An acknowledged suppression that was never released does not list its number at the end.
-    Lost,
-    /// A check that ended in an error, too late, in UNKNOWN unavailable, or in a wrong verdict.
+    /// A number is not LISTED at the end of the run, although its suppression was acknowledged and never removed.
+    LostSuppression,
+    /// A check returned an error, UNKNOWN (unavailable) or another wrong verdict, or missed its deadline.
     FailedCheck,
-    /// One bulk check was answered by more than one revision of the catalog.
-    TwoRevisions,
-    /// LISTED, though no list and no suppression ever named the number, or all of them are long released.
-    WrongListed,
+    /// One bulk check was evaluated at more than one catalog revision.
+    MixedRevisions,
+    /// LISTED, although the number is on no list, and was never suppressed or had all suppressions removed long before.
+    FalseListed,
 }
 
-/// One broken promise.
+/// A check whose result violates a guarantee.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// Which promise.
-    pub kind: Kind,
-    /// The check that shows it.
+    /// The violated guarantee.
+    pub kind: ViolationKind,
+    /// The offending check.
     pub check: Event,
-    /// What would have been right, and why.
-    pub why: String,
+    /// Explains why the result is wrong.
+    pub reason: String,
 }
 
-/// What a history is made of.
+/// Statistics about the operations in a history.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Checks, those of the final sweep included.
+    /// All checks, including those of the final sweep over all numbers.
     pub checks: usize,
-    /// Checks that ended in LISTED.
+    /// Checks that returned LISTED.
     pub listed: usize,
-    /// Suppressions acknowledged.
+    /// Acknowledged suppressions.
     pub suppressed: usize,
-    /// Releases acknowledged.
-    pub released: usize,
-    /// Writes refused.
-    pub refused: usize,
-    /// Writes of which the caller does not know what became.
+    /// Acknowledged removals of suppressions.
+    pub removed: usize,
+    /// Rejected writes.
+    pub rejected: usize,
+    /// Writes with an unknown outcome.
     pub unknown: usize,
-    /// The longest time that a check's caller waited.
+    /// The highest latency of any check.
     pub slowest_check: Duration,
 }
 
-/// What the checker found in a history.
+/// The result of validating a history.
 #[derive(Clone, Debug, Default)]
 pub struct Report {
-    /// What it is made of.
+    /// Statistics about the history.
     pub counts: Counts,
-    /// Broken promises, in the order in which they were seen.
+    /// Violations, in the order in which they were recorded.
     pub violations: Vec<Violation>,
 }
 
@@ -67,17 +67,17 @@ pub struct Report {
 impl Counts {
     pub(super) fn add(&mut self, event: &Event) {
         match &event.operation {
-            Operation::Check(answer) => {
+            Operation::Check(result) => {
                 self.checks += 1;
-                self.listed += usize::from(*answer == Ok(dnc_core::verdict::Verdict::Listed));
-                self.slowest_check = self.slowest_check.max(event.took());
+                self.listed += usize::from(*result == Ok(dnc_core::verdict::Verdict::Listed));
+                self.slowest_check = self.slowest_check.max(event.latency());
             }
             Operation::Suppress(Outcome::Acknowledged) => self.suppressed += 1,
-            Operation::Release(Outcome::Acknowledged) => self.released += 1,
-            Operation::Suppress(Outcome::Refused) | Operation::Release(Outcome::Refused) => {
-                self.refused += 1;
+            Operation::Remove(Outcome::Acknowledged) => self.removed += 1,
+            Operation::Suppress(Outcome::Rejected) | Operation::Remove(Outcome::Rejected) => {
+                self.rejected += 1;
             }
-            Operation::Suppress(Outcome::Unknown) | Operation::Release(Outcome::Unknown) => {
+            Operation::Suppress(Outcome::Unknown) | Operation::Remove(Outcome::Unknown) => {
                 self.unknown += 1;
             }
         }
@@ -87,13 +87,13 @@ impl Counts {
 // === impl Report ===
 
 impl Report {
-    /// Whether every promise was kept.
-    pub fn holds(&self) -> bool {
+    /// Whether the history has no violations.
+    pub fn is_valid(&self) -> bool {
         self.violations.is_empty()
     }
 
     /// How many violations there are of one kind.
-    pub fn count(&self, kind: Kind) -> usize {
+    pub fn count(&self, kind: ViolationKind) -> usize {
         self.violations.iter().filter(|v| v.kind == kind).count()
     }
 }
@@ -103,42 +103,42 @@ impl fmt::Display for Report {
         let counts = &self.counts;
         writeln!(
             f,
-            "{} checks ({} listed, slowest {:.0} ms), {} suppressions and {} releases acknowledged, {} writes refused, {} of unknown outcome",
+            "{} checks ({} listed, slowest {:.0} ms), {} suppressions and {} removals acknowledged, {} writes rejected, {} of unknown outcome",
             counts.checks,
             counts.listed,
             counts.slowest_check.as_secs_f64() * 1_000.0,
             counts.suppressed,
-            counts.released,
-            counts.refused,
+            counts.removed,
+            counts.rejected,
             counts.unknown,
         )?;
         write!(
             f,
             "{} failed checks, {} false clears, {} lost, {} wrongly listed",
-            self.count(Kind::FailedCheck),
-            self.count(Kind::FalseClear),
-            self.count(Kind::Lost),
-            self.count(Kind::WrongListed),
+            self.count(ViolationKind::FailedCheck),
+            self.count(ViolationKind::FalseClear),
+            self.count(ViolationKind::LostSuppression),
+            self.count(ViolationKind::FalseListed),
         )?;
-        for violation in self.violations.iter().take(PRINTED) {
+        for violation in self.violations.iter().take(MAX_PRINTED_VIOLATIONS) {
             write!(f, "\n  {violation}")?;
         }
-        if self.violations.len() > PRINTED {
-            write!(f, "\n  and {} more", self.violations.len() - PRINTED)?;
+        if self.violations.len() > MAX_PRINTED_VIOLATIONS {
+            write!(f, "\n  and {} more", self.violations.len() - MAX_PRINTED_VIOLATIONS)?;
         }
         Ok(())
     }
 }
 
 impl fmt::Display for Violation {
-    // Numbers in tests are made up, so they are printed in clear here, and here only.
+    // Test numbers are fictional, so this is the only place that prints them unredacted.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let kind = match self.kind {
-            Kind::FalseClear => "FALSE CLEAR",
-            Kind::Lost => "LOST",
-            Kind::FailedCheck => "FAILED CHECK",
-            Kind::TwoRevisions => "TWO REVISIONS",
-            Kind::WrongListed => "WRONGLY LISTED",
+            ViolationKind::FalseClear => "FALSE CLEAR",
+            ViolationKind::LostSuppression => "LOST",
+            ViolationKind::FailedCheck => "FAILED CHECK",
+            ViolationKind::MixedRevisions => "TWO REVISIONS",
+            ViolationKind::FalseListed => "WRONGLY LISTED",
         };
         write!(
             f,
@@ -150,6 +150,6 @@ impl fmt::Display for Violation {
             Operation::Check(Err(error)) => write!(f, "error: {error}")?,
             other => write!(f, "{other:?}")?,
         }
-        write!(f, "; {}", self.why)
+        write!(f, "; {}", self.reason)
     }
 }

@@ -6,19 +6,19 @@ use proptest::prelude::*;
 
 use super::event::{Event, Moment, Operation, Outcome};
 use super::model::{self, DEADLINE};
-use super::{Kind, Report, check};
+use super::{Report, ViolationKind, check};
 
 const CLEAR: Operation = Operation::Check(Ok(Verdict::Clear));
 const LISTED: Operation = Operation::Check(Ok(Verdict::Listed));
 const NOT_COVERED: Operation = Operation::Check(Ok(Verdict::Unknown(Cause::NotCovered)));
 const SUPPRESSED: Operation = Operation::Suppress(Outcome::Acknowledged);
-const RELEASED: Operation = Operation::Release(Outcome::Acknowledged);
+const REMOVED: Operation = Operation::Remove(Outcome::Acknowledged);
 
 fn listed() -> PhoneNumber {
     model::numbers()[0]
 }
 
-fn free() -> PhoneNumber {
+fn unlisted() -> PhoneNumber {
     model::numbers()[1]
 }
 
@@ -30,158 +30,161 @@ fn event(number: PhoneNumber, started: u64, ended: u64, operation: Operation) ->
     Event { client: 1, number, started: Moment(started), ended: Moment(ended), operation }
 }
 
-fn on_free(steps: &[(u64, u64, Operation)]) -> Vec<Event> {
-    steps.iter().map(|(started, ended, operation)| event(free(), *started, *ended, operation.clone())).collect()
+fn unlisted_events(steps: &[(u64, u64, Operation)]) -> Vec<Event> {
+    steps.iter().map(|(started, ended, operation)| event(unlisted(), *started, *ended, operation.clone())).collect()
 }
 
 fn report(history: &[Event], sweep: &[Event]) -> Report {
-    check(&model::world(), history, sweep, DEADLINE)
+    check(&model::ground_truth(), history, sweep, DEADLINE)
 }
 
-fn kinds(history: &[Event], sweep: &[Event]) -> Vec<Kind> {
+fn violations(history: &[Event], sweep: &[Event]) -> Vec<ViolationKind> {
     report(history, sweep).violations.iter().map(|v| v.kind).collect()
 }
 
 #[test]
-fn a_planted_false_clear_is_caught() {
-    let history = on_free(&[(0, 10, SUPPRESSED), (11, 20, CLEAR)]);
-    assert_eq!(kinds(&history, &[]), [Kind::FalseClear]);
-    // Also one against a list.
-    assert_eq!(kinds(&[event(listed(), 0, 1, CLEAR)], &[]), [Kind::FalseClear]);
+fn detects_false_clear() {
+    let history = unlisted_events(&[(0, 10, SUPPRESSED), (11, 20, CLEAR)]);
+    assert_eq!(violations(&history, &[]), [ViolationKind::FalseClear]);
+    // CLEAR for a number on an imported list is also a false clear.
+    assert_eq!(violations(&[event(listed(), 0, 1, CLEAR)], &[]), [ViolationKind::FalseClear]);
 }
 
 #[test]
-fn a_false_clear_is_caught_after_an_earlier_release() {
-    let history = on_free(&[(0, 10, SUPPRESSED), (11, 20, RELEASED), (21, 30, SUPPRESSED), (31, 40, CLEAR)]);
-    assert_eq!(kinds(&history, &[]), [Kind::FalseClear]);
+fn detects_false_clear_after_earlier_removal() {
+    let history = unlisted_events(&[(0, 10, SUPPRESSED), (11, 20, REMOVED), (21, 30, SUPPRESSED), (31, 40, CLEAR)]);
+    assert_eq!(violations(&history, &[]), [ViolationKind::FalseClear]);
 }
 
 #[test]
-fn a_late_retry_of_an_acknowledged_release_excuses_nothing() {
-    // The release is over before the second suppression begins, so only a retry of it that came too late can have removed that.
-    let history = on_free(&[(0, 5, RELEASED), (6, 10, SUPPRESSED), (11, 12, LISTED), (900, 901, CLEAR)]);
-    assert_eq!(kinds(&history, &[]), [Kind::FalseClear]);
+fn late_retry_of_acknowledged_removal_does_not_justify_clear() {
+    // The removal finishes before the suppression starts, so only a late retry of it could have deleted the
+    // suppression.
+    let history = unlisted_events(&[(0, 5, REMOVED), (6, 10, SUPPRESSED), (11, 12, LISTED), (900, 901, CLEAR)]);
+    assert_eq!(violations(&history, &[]), [ViolationKind::FalseClear]);
 }
 
 #[test]
-fn a_planted_loss_is_caught() {
-    let history = on_free(&[(0, 10, SUPPRESSED), (11, 20, LISTED)]);
-    let sweep = on_free(&[(100, 101, CLEAR)]);
-    assert_eq!(kinds(&history, &sweep), [Kind::Lost]);
+fn detects_lost_suppression() {
+    let history = unlisted_events(&[(0, 10, SUPPRESSED), (11, 20, LISTED)]);
+    let sweep = unlisted_events(&[(100, 101, CLEAR)]);
+    assert_eq!(violations(&history, &sweep), [ViolationKind::LostSuppression]);
     let sweep = [event(uncovered(), 100, 101, NOT_COVERED)];
     let history = [event(uncovered(), 0, 10, SUPPRESSED)];
-    assert_eq!(kinds(&history, &sweep), [Kind::Lost]);
+    assert_eq!(violations(&history, &sweep), [ViolationKind::LostSuppression]);
 }
 
 #[test]
-fn a_planted_failure_is_caught() {
+fn detects_failed_checks() {
     let unavailable = Operation::Check(Ok(Verdict::Unknown(Cause::Unavailable)));
     let stale = Operation::Check(Ok(Verdict::Unknown(Cause::Stale)));
     let error = Operation::Check(Err("no router answers".into()));
     for (number, started, ended, operation) in [
-        (free(), 0, 1, unavailable.clone()),
+        (unlisted(), 0, 1, unavailable.clone()),
         (listed(), 0, 1, unavailable),
-        (free(), 0, 1, error.clone()),
+        (unlisted(), 0, 1, error.clone()),
         (listed(), 0, 1, error),
-        (free(), 0, 1, stale.clone()),
+        (unlisted(), 0, 1, stale.clone()),
         (listed(), 0, 1, stale),
-        (free(), 0, 1, NOT_COVERED),
+        (unlisted(), 0, 1, NOT_COVERED),
         (uncovered(), 0, 1, CLEAR),
         (listed(), 0, 1_001, LISTED),
-        (free(), 5, 1_006, CLEAR),
+        (unlisted(), 5, 1_006, CLEAR),
     ] {
         let history = [event(number, started, ended, operation)];
-        assert_eq!(kinds(&history, &[]), [Kind::FailedCheck], "{history:?}");
-        assert_eq!(kinds(&[], &history), [Kind::FailedCheck], "{history:?}");
+        assert_eq!(violations(&history, &[]), [ViolationKind::FailedCheck], "{history:?}");
+        assert_eq!(violations(&[], &history), [ViolationKind::FailedCheck], "{history:?}");
     }
 }
 
 #[test]
-fn a_suppressed_number_that_is_unknown_is_a_failure_and_not_a_false_clear() {
+fn unknown_for_suppressed_number_is_failed_check_not_false_clear() {
     let history = [event(uncovered(), 0, 10, SUPPRESSED), event(uncovered(), 11, 12, NOT_COVERED)];
-    assert_eq!(kinds(&history, &[]), [Kind::FailedCheck]);
+    assert_eq!(violations(&history, &[]), [ViolationKind::FailedCheck]);
 }
 
 #[test]
-fn a_number_that_nothing_ever_listed_must_not_be_listed() {
-    for number in [free(), uncovered()] {
-        assert_eq!(kinds(&[event(number, 0, 1, LISTED)], &[]), [Kind::WrongListed]);
+fn detects_listed_verdict_without_list_or_suppression() {
+    for number in [unlisted(), uncovered()] {
+        assert_eq!(violations(&[event(number, 0, 1, LISTED)], &[]), [ViolationKind::FalseListed]);
     }
-    // A refused suppression lists nothing, nor does one that began after the check had ended.
-    for operation in [Operation::Suppress(Outcome::Refused), SUPPRESSED] {
-        let history = on_free(&[(10, 20, operation), (0, 5, LISTED)]);
-        assert_eq!(kinds(&history, &[]), [Kind::WrongListed]);
+    // LISTED is not justified by a rejected suppression, or by one that started after the check finished.
+    for operation in [Operation::Suppress(Outcome::Rejected), SUPPRESSED] {
+        let history = unlisted_events(&[(10, 20, operation), (0, 5, LISTED)]);
+        assert_eq!(violations(&history, &[]), [ViolationKind::FalseListed]);
     }
 }
 
 #[test]
-fn at_the_end_a_released_number_must_not_be_listed_any_more() {
-    let history = on_free(&[(0, 10, SUPPRESSED), (11, 20, RELEASED), (21, 30, LISTED)]);
-    assert!(report(&history, &[]).holds(), "a little longer is the safe side");
-    let sweep = on_free(&[(100, 101, LISTED)]);
-    assert_eq!(kinds(&history, &sweep), [Kind::WrongListed]);
+fn removed_number_must_not_be_listed_in_final_sweep() {
+    let history = unlisted_events(&[(0, 10, SUPPRESSED), (11, 20, REMOVED), (21, 30, LISTED)]);
+    assert!(report(&history, &[]).is_valid(), "LISTED is allowed shortly after a removal");
+    let sweep = unlisted_events(&[(100, 101, LISTED)]);
+    assert_eq!(violations(&history, &sweep), [ViolationKind::FalseListed]);
 }
 
 #[test]
-fn a_bulk_of_two_revisions_is_caught() {
-    let history = [event(free(), 0, 1, Operation::Check(Err(super::TWO_REVISIONS.into())))];
-    assert_eq!(kinds(&history, &[]), [Kind::TwoRevisions]);
+fn detects_bulk_check_with_mixed_revisions() {
+    let history = [event(unlisted(), 0, 1, Operation::Check(Err(super::MIXED_REVISIONS_ERROR.into())))];
+    assert_eq!(violations(&history, &[]), [ViolationKind::MixedRevisions]);
 }
 
 #[test]
-fn right_answers_are_accepted() {
+fn accepts_correct_results() {
     let history = [
         event(listed(), 0, 1_000, LISTED),
-        event(free(), 0, 1, CLEAR),
+        event(unlisted(), 0, 1, CLEAR),
         event(uncovered(), 0, 1, NOT_COVERED),
         event(uncovered(), 2, 3, SUPPRESSED),
         event(uncovered(), 4, 5, LISTED),
     ];
     let report = report(&history, &[event(uncovered(), 10, 11, LISTED)]);
-    assert!(report.holds(), "{report}");
+    assert!(report.is_valid(), "{report}");
     assert_eq!((report.counts.checks, report.counts.suppressed, report.counts.listed), (5, 1, 3));
 }
 
 #[test]
-fn a_check_beside_a_write_may_see_either() {
-    for answer in [CLEAR, LISTED] {
+fn check_concurrent_with_write_may_see_either_state() {
+    for result in [CLEAR, LISTED] {
         for (started, ended) in [(0, 15), (15, 16), (15, 30), (0, 30), (20, 25)] {
-            let history = on_free(&[(10, 20, SUPPRESSED), (started, ended, answer.clone())]);
-            assert!(report(&history, &[]).holds(), "{history:?}");
+            let history = unlisted_events(&[(10, 20, SUPPRESSED), (started, ended, result.clone())]);
+            assert!(report(&history, &[]).is_valid(), "{history:?}");
         }
         for (started, ended) in [(50, 65), (65, 66), (65, 80), (50, 80)] {
-            let history = on_free(&[(10, 20, SUPPRESSED), (60, 70, RELEASED), (started, ended, answer.clone())]);
-            assert!(report(&history, &[]).holds(), "{history:?}");
+            let history = unlisted_events(&[(10, 20, SUPPRESSED), (60, 70, REMOVED), (started, ended, result.clone())]);
+            assert!(report(&history, &[]).is_valid(), "{history:?}");
         }
     }
 }
 
 #[test]
-fn a_write_of_unknown_outcome_may_have_happened_or_not() {
-    let lost_suppression = Operation::Suppress(Outcome::Unknown);
-    let lost_release = Operation::Release(Outcome::Unknown);
-    for answer in [CLEAR, LISTED] {
-        let sweep = on_free(&[(900, 901, answer.clone())]);
-        let history = on_free(&[(0, 10, lost_suppression.clone()), (11, 20, answer.clone())]);
-        assert!(report(&history, &sweep).holds(), "{history:?}");
-        let history = on_free(&[(0, 10, SUPPRESSED), (11, 20, lost_release.clone()), (21, 30, answer.clone())]);
-        assert!(report(&history, &sweep).holds(), "{history:?}");
-        // It may even take effect after a later suppression.
-        let history = on_free(&[(0, 10, lost_release.clone()), (11, 20, SUPPRESSED), (21, 30, answer.clone())]);
-        assert!(report(&history, &sweep).holds(), "{history:?}");
+fn write_with_unknown_outcome_allows_either_verdict() {
+    let unknown_suppression = Operation::Suppress(Outcome::Unknown);
+    let unknown_removal = Operation::Remove(Outcome::Unknown);
+    for result in [CLEAR, LISTED] {
+        let sweep = unlisted_events(&[(900, 901, result.clone())]);
+        let history = unlisted_events(&[(0, 10, unknown_suppression.clone()), (11, 20, result.clone())]);
+        assert!(report(&history, &sweep).is_valid(), "{history:?}");
+        let history =
+            unlisted_events(&[(0, 10, SUPPRESSED), (11, 20, unknown_removal.clone()), (21, 30, result.clone())]);
+        assert!(report(&history, &sweep).is_valid(), "{history:?}");
+        // The removal may even take effect after a later suppression.
+        let history =
+            unlisted_events(&[(0, 10, unknown_removal.clone()), (11, 20, SUPPRESSED), (21, 30, result.clone())]);
+        assert!(report(&history, &sweep).is_valid(), "{history:?}");
     }
 }
 
 #[test]
-fn a_refused_release_excuses_nothing() {
-    let refused = Operation::Release(Outcome::Refused);
-    let history = on_free(&[(0, 10, SUPPRESSED), (11, 20, refused), (21, 30, CLEAR)]);
-    assert_eq!(kinds(&history, &[]), [Kind::FalseClear]);
+fn rejected_removal_does_not_justify_clear() {
+    let rejected = Operation::Remove(Outcome::Rejected);
+    let history = unlisted_events(&[(0, 10, SUPPRESSED), (11, 20, rejected), (21, 30, CLEAR)]);
+    assert_eq!(violations(&history, &[]), [ViolationKind::FalseClear]);
 }
 
 #[test]
-fn a_report_names_what_was_broken() {
-    let history = on_free(&[(0, 10, SUPPRESSED), (11, 20, CLEAR)]);
+fn report_describes_violations() {
+    let history = unlisted_events(&[(0, 10, SUPPRESSED), (11, 20, CLEAR)]);
     let text = report(&history, &[]).to_string();
     assert!(text.contains("0 failed checks, 1 false clears, 0 lost, 0 wrongly listed"), "{text}");
     assert!(text.contains("FALSE CLEAR: client 1 checked +12015550101"), "{text}");
@@ -191,25 +194,25 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(2_000))]
 
     #[test]
-    fn histories_of_a_cluster_that_keeps_its_promises_are_accepted(plans in model::plans()) {
+    fn accepts_histories_of_correct_model(plans in model::plans()) {
         let (history, sweep) = model::run(&plans);
         let report = report(&history, &sweep);
-        prop_assert!(report.holds(), "{}", report);
+        prop_assert!(report.is_valid(), "{}", report);
     }
 
     #[test]
-    fn a_false_clear_planted_into_such_a_history_is_caught(plans in model::plans(), listed in any::<bool>()) {
+    fn detects_false_clear_injected_into_model_history(plans in model::plans(), listed in any::<bool>()) {
         let (mut history, sweep) = model::run(&plans);
         let number = if listed {
             self::listed()
         } else {
-            // After all that may still happen, a suppression that nothing releases.
-            history.retain(|e| e.operation != Operation::Release(Outcome::Unknown));
-            history.push(event(free(), 5_000, 5_010, SUPPRESSED));
-            free()
+            // Add a suppression after all other writes, which no removal can delete.
+            history.retain(|e| e.operation != Operation::Remove(Outcome::Unknown));
+            history.push(event(unlisted(), 5_000, 5_010, SUPPRESSED));
+            unlisted()
         };
         history.push(event(number, 5_011, 5_012, CLEAR));
-        let report = check(&model::world(), &history, &sweep, Duration::from_secs(1));
-        prop_assert!(report.count(Kind::FalseClear) >= 1, "{}", report);
+        let report = check(&model::ground_truth(), &history, &sweep, Duration::from_secs(1));
+        prop_assert!(report.count(ViolationKind::FalseClear) >= 1, "{}", report);
     }
 }

@@ -1,14 +1,14 @@
-//! What people ordinarily do with a cluster, in any order, and the one rule that judges it: CLEAR needs proof.
+//! Randomized testing of everyday operations against one invariant: every CLEAR verdict must be justified.
 //!
-//! [`Truth`] knows what each registry holds on each day. [`Acts`] does something ordinary: loads a list of some day, a change list
-//! that may not follow on what is there, goes back to an older version, disables a registry, takes an opt-out, grants an exemption. What
-//! the cluster refuses is not done, and that is all right. [`proven`] looks at an answer that says CLEAR: the list that it names
-//! must say so on the day of which it claims to be.
+//! [`ListModel`] defines each registry's contents on each day. [`ActionRunner`] performs random actions, such as
+//! importing a list of any date or a change list that may leave a gap, rolling back, disabling a registry, adding an
+//! opt-out or granting an exemption. The cluster may reject an action, which then has no effect. [`verify_clear`]
+//! validates a CLEAR response against the contents of each cited list on its claimed date.
 
-mod acts;
-mod proof;
-mod truth;
+mod actions;
+mod model;
+mod verify;
 
-pub use self::acts::{Acts, BRANDS, TENANTS};
-pub use self::proof::{Entries, proven};
-pub use self::truth::{SOURCES, Source, Truth, ago, all};
+pub use self::actions::{ActionRunner, BRANDS, TENANTS};
+pub use self::model::{ListModel, ListSource, SOURCES, all_numbers, days_ago};
+pub use self::verify::{ExpectedEntries, verify_clear};

@@ -1,4 +1,4 @@
-//! The binaries of earlier releases, which are built once and kept outside of the clone.
+//! Locates the binaries of earlier releases, which are built once and cached outside the repository.
 
 use std::env;
 use std::path::PathBuf;
@@ -7,19 +7,19 @@ use anyhow::{Context, Result, ensure};
 
 use super::Release;
 
-/// Names the folder that holds them, each in a folder named after its release.
-pub const FOLDER: &str = "DNC_RELEASED";
+/// The environment variable that overrides the cache directory, which has one subdirectory per release.
+pub const CACHE_DIR_VAR: &str = "DNC_RELEASED";
 
 // === impl Release ===
 
 impl Release {
-    /// Its binary. Fails if it has not been built.
+    /// Returns the path of this release's binary. Fails if it has not been built.
     pub fn binary(&self) -> Result<PathBuf> {
-        let folder = match env::var_os(FOLDER) {
-            Some(folder) => PathBuf::from(folder),
-            None => PathBuf::from(env::var_os("HOME").context("find the home folder")?).join(".cache/dnc/released"),
+        let dir = match env::var_os(CACHE_DIR_VAR) {
+            Some(dir) => PathBuf::from(dir),
+            None => PathBuf::from(env::var_os("HOME").context("find the home directory")?).join(".cache/dnc/released"),
         };
-        let path = folder.join(&self.commit).join("dnc");
+        let path = dir.join(&self.commit).join("dnc");
         ensure!(
             path.is_file(),
             "{} is missing; build it with tools/released-binary.sh {}",

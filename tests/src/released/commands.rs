@@ -1,6 +1,7 @@
-//! Whether a binary still has the commands and flags that a release had.
+//! Checks that a binary still has the CLI commands and flags of an earlier release.
 //!
-//! They are read from its help, as people read them: a line for each command, with its flags and its usage.
+//! They are parsed from the `--help` output that users see, and stored as one line per command, with its flags and
+//! usage.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -8,87 +9,87 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-/// Commands by their words; the binary itself has none.
+/// Commands by subcommand path, such as `suppress add`. The top-level command has an empty path.
 pub type Commands = BTreeMap<String, Usage>;
 
-/// How a command is used.
+/// The flags and required arguments of a command.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
     flags: BTreeSet<String>,
-    /// What must be given: flags by their names, the rest as `<>`.
+    /// Required arguments: flags by name, and all others as `<>`.
     required: Vec<String>,
-    /// As the help says it.
+    /// The usage line from the help output.
     text: String,
 }
 
-/// Asks a binary for all of its commands.
-pub fn of(binary: &Path) -> Result<Commands> {
-    let mut found = Commands::new();
-    let mut open = vec![Vec::new()];
-    while let Some(words) = open.pop() {
-        let help = help(binary, &words)?;
-        open.extend(commands_in(&help).map(|name| [words.as_slice(), &[name.to_owned()]].concat()));
-        found.insert(words.join(" "), Usage::in_help(&help));
+/// Collects all commands of a binary by running `--help` recursively.
+pub fn discover(binary: &Path) -> Result<Commands> {
+    let mut commands = Commands::new();
+    let mut pending = vec![Vec::new()];
+    while let Some(path) = pending.pop() {
+        let help = help(binary, &path)?;
+        pending.extend(subcommands(&help).map(|name| [path.as_slice(), &[name.to_owned()]].concat()));
+        commands.insert(path.join(" "), Usage::from_help(&help));
     }
-    Ok(found)
+    Ok(commands)
 }
 
-/// Reads what [`write`] wrote.
+/// Parses the output of [`write`].
 pub fn read(text: &str) -> Result<Commands> {
     let line = |line: &str| {
         let mut parts = line.split(" | ");
-        let [words, flags, usage] = [parts.next(), parts.next(), parts.next()];
+        let [path, flags, usage] = [parts.next(), parts.next(), parts.next()];
         // A wrapped description can start a line with "--wait,", which was then recorded as a flag.
         let flags = flags?.split_whitespace().filter(|flag| !flag.ends_with(','));
         let usage = Usage::new(flags.map(str::to_owned).collect(), usage?);
-        Some((words?.replace(TOP, ""), usage))
+        Some((path?.replace(TOP_LEVEL, ""), usage))
     };
     text.lines().map(|text| line(text).with_context(|| format!("read the command {text:?}"))).collect()
 }
 
-/// Writes commands, one a line.
+/// Serializes commands, one per line.
 pub fn write(commands: &Commands) -> String {
-    let line = |(words, usage): (&String, &Usage)| {
-        let words = if words.is_empty() { TOP } else { words };
+    let line = |(path, usage): (&String, &Usage)| {
+        let path = if path.is_empty() { TOP_LEVEL } else { path };
         let flags: Vec<&str> = usage.flags.iter().map(String::as_str).collect();
-        format!("{words} | {} | {}\n", flags.join(" "), usage.text)
+        format!("{path} | {} | {}\n", flags.join(" "), usage.text)
     };
     commands.iter().map(line).collect()
 }
 
-/// Commands and flags that are gone, and what must be given now that could be left out.
-pub fn broken(before: &Commands, now: &Commands) -> Vec<String> {
-    let mut broken = Vec::new();
-    for (words, before) in before {
-        let Some(now) = now.get(words) else {
-            broken.push(format!("dnc {words}: gone"));
+/// Describes removed commands and flags, and arguments that have become required.
+pub fn breaking_changes(before: &Commands, now: &Commands) -> Vec<String> {
+    let mut changes = Vec::new();
+    for (path, before) in before {
+        let Some(now) = now.get(path) else {
+            changes.push(format!("dnc {path}: gone"));
             continue;
         };
-        broken.extend(before.flags.difference(&now.flags).map(|flag| format!("dnc {words} {flag}: gone")));
-        let mut given = before.required.clone();
-        for needed in &now.required {
-            match given.iter().position(|had| had == needed) {
-                Some(at) => drop(given.swap_remove(at)),
-                None => broken.push(format!("dnc {words}: {needed} is required now")),
+        changes.extend(before.flags.difference(&now.flags).map(|flag| format!("dnc {path} {flag}: gone")));
+        let mut previously_required = before.required.clone();
+        for argument in &now.required {
+            match previously_required.iter().position(|previous| previous == argument) {
+                Some(index) => drop(previously_required.swap_remove(index)),
+                None => changes.push(format!("dnc {path}: {argument} is required now")),
             }
         }
     }
-    broken
+    changes
 }
 
-/// What stands for the binary itself, which has no words.
-const TOP: &str = "(top)";
+/// The placeholder for the top-level command's empty path.
+const TOP_LEVEL: &str = "(top)";
 
-fn help(binary: &Path, words: &[String]) -> Result<String> {
-    let output = Command::new(binary).args(words).arg("--help").output().context("ask for help")?;
-    ensure!(output.status.success(), "dnc {} --help: {}", words.join(" "), String::from_utf8_lossy(&output.stderr));
+fn help(binary: &Path, path: &[String]) -> Result<String> {
+    let output = Command::new(binary).args(path).arg("--help").output().context("run --help")?;
+    ensure!(output.status.success(), "dnc {} --help: {}", path.join(" "), String::from_utf8_lossy(&output.stderr));
     Ok(String::from_utf8(output.stdout)?)
 }
 
-/// The commands that a help lists; `help` itself is none of the product's.
-fn commands_in(help: &str) -> impl Iterator<Item = &str> {
+/// Returns the subcommands in a help text, except the built-in `help`.
+fn subcommands(help: &str) -> impl Iterator<Item = &str> {
     let listed = help.lines().skip_while(|line| *line != "Commands:").skip(1).take_while(|line| !line.is_empty());
-    // Longer descriptions go on below, further in.
+    // Skip the continuation lines of long descriptions, which are indented further.
     let names = listed.filter_map(|line| line.strip_prefix("  ").filter(|rest| !rest.starts_with(' ')));
     names.filter_map(|line| line.split_whitespace().next()).filter(|name| *name != "help")
 }
@@ -96,7 +97,7 @@ fn commands_in(help: &str) -> impl Iterator<Item = &str> {
 // === impl Usage ===
 
 impl Usage {
-    fn in_help(help: &str) -> Usage {
+    fn from_help(help: &str) -> Usage {
         let flag = |line: &str| {
             let line = line.strip_prefix("  ")?.trim_start();
             let long = if line.starts_with("--") { line } else { line.strip_prefix('-')?.split_once(", ")?.1 };
@@ -110,13 +111,13 @@ impl Usage {
 
     fn new(flags: BTreeSet<String>, text: &str) -> Usage {
         let mut required = Vec::new();
-        let mut words = text.split_whitespace();
-        while let Some(word) = words.next() {
-            if word.starts_with("--") {
-                required.push(word.to_owned());
-                // Its value.
-                words.next();
-            } else if word.starts_with('<') && !word.contains(">|") && !word.ends_with(">>") {
+        let mut tokens = text.split_whitespace();
+        while let Some(token) = tokens.next() {
+            if token.starts_with("--") {
+                required.push(token.to_owned());
+                // Skip the flag's value.
+                tokens.next();
+            } else if token.starts_with('<') && !token.contains(">|") && !token.ends_with(">>") {
                 // A choice of flags counts once, whatever values they take.
                 required.push("<>".to_owned());
             }
@@ -146,25 +147,28 @@ Options:
 ";
 
     #[test]
-    fn a_help_is_read() {
-        let usage = Usage::in_help(HELP);
+    fn parses_help_output() {
+        let usage = Usage::from_help(HELP);
         assert_eq!(usage.flags, ["--help", "--output", "--reason"].map(str::to_owned).into());
         assert_eq!(usage.required, ["--reason", "<>"]);
-        assert_eq!(commands_in(HELP).collect::<Vec<_>>(), ["list"]);
+        assert_eq!(subcommands(HELP).collect::<Vec<_>>(), ["list"]);
     }
 
     #[test]
-    fn what_is_written_is_read() {
-        let commands: Commands = [(String::new(), Usage::default()), ("add".into(), Usage::in_help(HELP))].into();
-        assert_eq!(read(&write(&commands)).expect("readable"), commands);
+    fn commands_round_trip() {
+        let commands: Commands = [(String::new(), Usage::default()), ("add".into(), Usage::from_help(HELP))].into();
+        assert_eq!(read(&write(&commands)).expect("the commands should parse"), commands);
     }
 
     #[test]
-    fn what_is_gone_or_required_now_is_named() {
-        let read = |text| read(text).expect("readable");
+    fn reports_removals_and_newly_required_arguments() {
+        let read = |text| read(text).expect("the commands should parse");
         let before = read("add | --a --b | add [OPTIONS] --a <A> <NUMBER>\nlist | --help | list");
         let now = read("add | --a --c | add [OPTIONS] --a <A> --c <C> <NUMBER>");
-        assert_eq!(broken(&before, &now), ["dnc add --b: gone", "dnc add: --c is required now", "dnc list: gone"]);
-        assert_eq!(broken(&before, &before), Vec::<String>::new());
+        assert_eq!(
+            breaking_changes(&before, &now),
+            ["dnc add --b: gone", "dnc add: --c is required now", "dnc list: gone"]
+        );
+        assert_eq!(breaking_changes(&before, &before), Vec::<String>::new());
     }
 }

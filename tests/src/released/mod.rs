@@ -1,16 +1,16 @@
-//! What earlier releases promised, and whether it still holds.
+//! Checks backward compatibility with earlier releases.
 //!
-//! `tests/released/` has a folder for each release that changed a format: its interfaces, and what it stored and answered.
-//! [`rest`], [`grpc`] and [`commands`] compare interfaces, [`answers`] what a cluster says; each gives the promises that are
-//! broken, in words, and none of them asks a cluster for anything that is not public. [`fill`] and [`write()`] make the folder of
-//! the next release. Start at [`releases`].
+//! `tests/released/` has a fixture directory for each release that changed a format, with its interfaces, stored data
+//! and responses. [`rest`], [`grpc`] and [`commands`] compare interfaces, and [`responses`] compares a cluster's
+//! responses. Each describes the breaking changes that it finds, and uses only public APIs. [`fill`] and [`write()`]
+//! create the fixtures for a new release. Start at [`releases`].
 
-pub mod answers;
 mod binary;
 pub mod commands;
 mod fill;
 pub mod grpc;
 pub mod operations;
+pub mod responses;
 pub mod rest;
 mod write;
 
@@ -26,56 +26,56 @@ use serde::Deserialize;
 pub use self::fill::fill;
 pub use self::write::{CHANGE_LOG, EXPORTS, write};
 
-/// One release.
+/// An earlier release, as listed in `releases.toml`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Release {
     /// The commit that it was built from.
     pub commit: String,
-    /// Whether its processes work beside those of today. If not, all of them are stopped for an upgrade.
+    /// Whether its processes can run alongside the current version. If not, an upgrade requires a full stop.
     pub rolling: bool,
 }
 
-/// All releases that must keep working, the oldest first.
+/// Returns all releases that must remain compatible, oldest first.
 pub fn releases() -> Result<Vec<Release>> {
-    let path = folder().join("releases.toml");
+    let path = fixtures_root().join("releases.toml");
     let text = fs::read_to_string(&path).with_context(|| format!("read {}", path.display()))?;
     let releases = Figment::from(Toml::string(&text)).extract_inner("release");
     releases.with_context(|| format!("read {}", path.display()))
 }
 
-/// Those among them that changed a format, and have a folder.
-pub fn kept() -> Result<Vec<Release>> {
-    let kept: Vec<Release> = releases()?.into_iter().filter(|release| release.folder().is_dir()).collect();
-    ensure!(!kept.is_empty(), "no release has a folder in {}", folder().display());
-    Ok(kept)
+/// Returns the releases that changed a format, and therefore have a fixture directory.
+pub fn with_fixtures() -> Result<Vec<Release>> {
+    let selected: Vec<Release> = releases()?.into_iter().filter(|release| release.dir().is_dir()).collect();
+    ensure!(!selected.is_empty(), "no release has a fixture directory in {}", fixtures_root().display());
+    Ok(selected)
 }
 
-fn folder() -> PathBuf {
+fn fixtures_root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("released")
 }
 
 // === impl Release ===
 
 impl Release {
-    /// Where its interfaces, its data and its answers are.
-    pub fn folder(&self) -> PathBuf {
-        folder().join(&self.commit)
+    /// The directory with this release's interfaces, data and recorded responses.
+    pub fn dir(&self) -> PathBuf {
+        fixtures_root().join(&self.commit)
     }
 
-    /// One of its files.
+    /// Reads one of this release's fixture files.
     pub fn read(&self, name: &str) -> Result<String> {
-        let path = self.folder().join(name);
+        let path = self.dir().join(name);
         fs::read_to_string(&path).with_context(|| format!("read {}", path.display()))
     }
 
-    /// Unpacks one of its archives.
-    pub fn unpack(&self, name: &str, to: &Path) -> Result<()> {
-        tar(Command::new("tar").arg("-xzf").arg(self.folder().join(name)).arg("-C").arg(to))
+    /// Unpacks one of this release's fixture archives into `destination`.
+    pub fn unpack(&self, name: &str, destination: &Path) -> Result<()> {
+        tar(Command::new("tar").arg("-xzf").arg(self.dir().join(name)).arg("-C").arg(destination))
     }
 }
 
-/// Runs `tar`; with `gzip` it is on every machine.
+/// Runs the system's `tar`. It and `gzip` are available on every machine.
 fn tar(command: &mut Command) -> Result<()> {
     let output = command.output().context("run tar")?;
     ensure!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));

@@ -1,4 +1,5 @@
-//! What releases since 86115ed3 store in addition to [`fill`](super::fill()): API keys, webhooks, a rollout and the audit log.
+//! Compatibility fixtures for the data that releases since 86115ed3 store in addition to [`fill`](super::fill()): API
+//! keys, webhooks, a rollout and the audit log.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -9,8 +10,8 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
-use super::answers::{self, Answer, Question};
 use super::fill::send_all;
+use super::responses::{self, RecordedResponse, RestQuery};
 use crate::wait::until;
 use crate::{command, http};
 
@@ -22,23 +23,24 @@ pub const PUBLIC_KEY: &str = "public-key";
 
 const REQUESTS: &str = include_str!("../../released/fill-operations.txt");
 
-/// The check and the call that the requests record for the tenant acme.
-const RECORDS: &str = "audit/records?call_id=released-1";
+/// The query for the check and the call that the requests record for the tenant acme.
+const RECORDS_PATH: &str = "audit/records?call_id=released-1";
 
 /// How long the audit log may take to open, or to archive a record.
-const ARCHIVE_LIMIT: Duration = Duration::from_secs(90);
+const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// Adds them to a cluster that is filled already and has an audit log. Returns the responses that later releases must repeat.
-pub async fn fill(router: SocketAddr) -> Result<Vec<Answer>> {
-    until(ARCHIVE_LIMIT, "the audit log to open", || async {
+/// Adds this data to an already populated cluster that has an audit log. Returns the responses that later releases must
+/// reproduce.
+pub async fn fill(router: SocketAddr) -> Result<Vec<RecordedResponse>> {
+    until(ARCHIVE_TIMEOUT, "the audit log to open", || async {
         Ok((get(router, "audit").await?["open"] == true).then_some(()))
     })
     .await?;
     // The outbound webhook points here, and it is paused before this listener closes.
     let receiver = TcpListener::bind("127.0.0.1:0").await?;
     send_all(router, &REQUESTS.replace("RECEIVER", &receiver.local_addr()?.to_string())).await?;
-    until(ARCHIVE_LIMIT, "the check and the call to be archived", || async {
-        Ok((get(router, RECORDS).await?["records"].as_array().map(Vec::len) == Some(2)).then_some(()))
+    until(ARCHIVE_TIMEOUT, "the check and the call to be archived", || async {
+        Ok((get(router, RECORDS_PATH).await?["records"].as_array().map(Vec::len) == Some(2)).then_some(()))
     })
     .await?;
 
@@ -53,18 +55,18 @@ pub async fn fill(router: SocketAddr) -> Result<Vec<Answer>> {
         ("small", "webhooks", &[]),
         ("small", "rollout", &["since"]),
         ("acme", "audit", &["entries", "archived_at", "waiting_changes"]),
-        ("acme", RECORDS, &["behind"]),
+        ("acme", RECORDS_PATH, &["behind"]),
     ];
-    let mut responses = answers::ask(router, queries.map(|(tenant, path, _)| question(tenant, path))).await?;
+    let mut responses = responses::record(router, queries.map(|(tenant, path, _)| query(tenant, path))).await?;
     for (response, (_, _, changing)) in responses.iter_mut().zip(queries) {
-        response.answer.as_object_mut().context("a JSON object")?.retain(|name, _| !changing.contains(&name.as_str()));
+        response.body.as_object_mut().context("a JSON object")?.retain(|name, _| !changing.contains(&name.as_str()));
     }
     Ok(responses)
 }
 
 /// Writes [`PROOF`] for the recorded check, and [`PUBLIC_KEY`], into a directory.
 pub async fn write_proof(router: SocketAddr, directory: &Path) -> Result<()> {
-    let records = get(router, RECORDS).await?;
+    let records = get(router, RECORDS_PATH).await?;
     let check = records["records"].as_array().into_iter().flatten().find(|record| record["event"] == "check");
     let id = check.and_then(|record| record["id"].as_str()).context("the recorded check")?;
     fs::write(directory.join(PROOF), get(router, &format!("audit/records/{id}/proof")).await?.to_string())?;
@@ -87,10 +89,10 @@ pub async fn verify_archive(router: SocketAddr) -> Result<()> {
     Ok(())
 }
 
-fn question(tenant: &str, path: &str) -> Question {
-    Question { tenant: tenant.into(), path: format!("/api/v1/dnc/{path}") }
+fn query(tenant: &str, path: &str) -> RestQuery {
+    RestQuery { tenant: tenant.into(), path: format!("/api/v1/dnc/{path}") }
 }
 
 async fn get(router: SocketAddr, path: &str) -> Result<Value> {
-    Ok(answers::ask(router, [question("acme", path)]).await?.pop().context("a response")?.answer)
+    Ok(responses::record(router, [query("acme", path)]).await?.pop().context("a response")?.body)
 }

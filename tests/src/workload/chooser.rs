@@ -1,4 +1,4 @@
-//! Which number is asked for next, and which is suppressed or released.
+//! Chooses the numbers that a workload client checks, and the suppressions (opt-outs) that it adds or removes.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
@@ -9,150 +9,155 @@ use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 
 use crate::history::Outcome;
-use crate::numbers::Numbers;
+use crate::numbers::TestNumbers;
 
-/// How many of the last suppressed numbers are asked for most.
-const RECENT: usize = 64;
+/// How many recently suppressed numbers are remembered. Checks favor them.
+const MAX_RECENT: usize = 64;
 
-/// Every so many checks one is in bulk.
-const BULK_EVERY: u32 = 8;
+/// On average, 1 in this many checks is a bulk check.
+const BULK_ONE_IN: u32 = 8;
 
-/// The numbers that some client suppressed last: where a false clear would show first.
+/// The numbers most recently suppressed by any client, which are the most likely to wrongly return CLEAR.
 #[derive(Debug, Default)]
-pub struct Recent {
+pub struct RecentSuppressions {
     numbers: Mutex<VecDeque<PhoneNumber>>,
 }
 
-/// Chooses what one client checks.
-pub struct Chooser {
-    numbers: Arc<Numbers>,
-    recent: Arc<Recent>,
-    bulk: usize,
-    dice: StdRng,
+/// Chooses the numbers that one client checks.
+pub struct CheckChooser {
+    numbers: Arc<TestNumbers>,
+    recent: Arc<RecentSuppressions>,
+    bulk_size: usize,
+    rng: StdRng,
 }
 
-/// One write.
+/// A write for a client to send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Write {
-    /// Suppress this number for good.
-    Keep(PhoneNumber),
-    /// Suppress this number, to release it later.
+    /// Adds a suppression that is never removed.
+    SuppressPermanently(PhoneNumber),
+    /// Adds a suppression that may be removed later.
     Suppress(PhoneNumber),
-    /// Release all suppressions of this number.
-    Release(PhoneNumber),
+    /// Removes all suppressions of this number.
+    Remove(PhoneNumber),
 }
 
-/// Chooses what one client writes, and knows what it wrote to its numbers.
+/// Chooses one client's writes, and tracks the state of its numbers.
 ///
-/// One half of its numbers is suppressed once and never released: none of these may be lost. The
-/// other half is suppressed and released in turn; a number whose release has an unknown outcome is
-/// left alone from then on, because nothing certain can be said of it any more.
-pub struct Writer {
-    keep: Vec<PhoneNumber>,
-    free: Vec<PhoneNumber>,
+/// Half of the numbers are suppressed once and permanently, so none of those suppressions may be lost. For the other
+/// half, suppressions are added and removed alternately. A number whose removal has an unknown outcome is never written
+/// again, because its state stays uncertain.
+pub struct WriteChooser {
+    permanent: Vec<PhoneNumber>,
+    unsuppressed: Vec<PhoneNumber>,
     suppressed: Vec<PhoneNumber>,
-    dice: StdRng,
+    rng: StdRng,
 }
 
-// === impl Recent ===
+// === impl RecentSuppressions ===
 
-impl Recent {
-    /// A number was suppressed just now.
+impl RecentSuppressions {
+    /// Records a newly suppressed number, evicting the oldest if full.
     pub fn push(&self, number: PhoneNumber) {
-        let mut numbers = self.numbers.lock().expect("nobody panics while holding it");
-        if numbers.len() == RECENT {
+        let mut numbers = self.numbers.lock().expect("the lock is not poisoned");
+        if numbers.len() == MAX_RECENT {
             numbers.pop_front();
         }
         numbers.push_back(number);
     }
 
-    fn choose(&self, dice: &mut StdRng) -> Option<PhoneNumber> {
-        let numbers = self.numbers.lock().expect("nobody panics while holding it");
-        let at = dice.random_range(0..numbers.len().max(1));
-        numbers.get(at).copied()
+    fn choose(&self, rng: &mut StdRng) -> Option<PhoneNumber> {
+        let numbers = self.numbers.lock().expect("the lock is not poisoned");
+        let index = rng.random_range(0..numbers.len().max(1));
+        numbers.get(index).copied()
     }
 }
 
-// === impl Chooser ===
+// === impl CheckChooser ===
 
-impl Chooser {
-    /// The same seed gives the same choices, but for the numbers suppressed last.
-    pub fn new(numbers: Arc<Numbers>, recent: Arc<Recent>, bulk: usize, seed: u64) -> Chooser {
-        Chooser { numbers, recent, bulk, dice: StdRng::seed_from_u64(seed) }
+impl CheckChooser {
+    /// The same seed gives the same choices, except for recently suppressed numbers.
+    pub fn new(
+        numbers: Arc<TestNumbers>,
+        recent: Arc<RecentSuppressions>,
+        bulk_size: usize,
+        seed: u64,
+    ) -> CheckChooser {
+        CheckChooser { numbers, recent, bulk_size, rng: StdRng::seed_from_u64(seed) }
     }
 
-    /// One number, or a bulk of them.
+    /// Returns one number for a single check, or several for a bulk check.
     pub fn next(&mut self) -> Vec<PhoneNumber> {
-        let count = if self.dice.random_ratio(1, BULK_EVERY) { self.bulk.max(2) } else { 1 };
-        (0..count).map(|_| self.one()).collect()
+        let count = if self.rng.random_ratio(1, BULK_ONE_IN) { self.bulk_size.max(2) } else { 1 };
+        (0..count).map(|_| self.choose_number()).collect()
     }
 
-    fn one(&mut self) -> PhoneNumber {
-        let dice = &mut self.dice;
-        if dice.random_ratio(2, 5)
-            && let Some(number) = self.recent.choose(dice)
+    fn choose_number(&mut self) -> PhoneNumber {
+        let rng = &mut self.rng;
+        if rng.random_ratio(2, 5)
+            && let Some(number) = self.recent.choose(rng)
         {
             return number;
         }
         let numbers = &self.numbers;
-        let from = match dice.random_range(0..8) {
-            0..4 => numbers.own.choose(dice).expect("there is a client"),
+        let pool = match rng.random_range(0..8) {
+            0..4 => numbers.writable.choose(rng).expect("there is a client"),
             4 | 5 => &numbers.listed,
             6 => &numbers.clear,
             _ => &numbers.uncovered,
         };
-        *from.choose(dice).expect("every kind has numbers")
+        *pool.choose(rng).expect("no pool is empty")
     }
 }
 
-// === impl Writer ===
+// === impl WriteChooser ===
 
-impl Writer {
-    /// Writes to these numbers, and to no others.
-    pub fn new(mut own: Vec<PhoneNumber>, seed: u64) -> Writer {
-        let keep = own.split_off(own.len() / 2);
-        Writer { keep, free: own, suppressed: Vec::new(), dice: StdRng::seed_from_u64(!seed) }
+impl WriteChooser {
+    /// Creates a chooser that writes only to `numbers`.
+    pub fn new(mut numbers: Vec<PhoneNumber>, seed: u64) -> WriteChooser {
+        let permanent = numbers.split_off(numbers.len() / 2);
+        WriteChooser { permanent, unsuppressed: numbers, suppressed: Vec::new(), rng: StdRng::seed_from_u64(!seed) }
     }
 
-    /// The next write; none if all numbers are used up.
+    /// Returns the next write, or `None` if all numbers are used up.
     pub fn next(&mut self) -> Option<Write> {
-        // Few of the kept ones at a time: at the usual load they last a quarter of an hour of faults.
-        if self.dice.random_ratio(1, 20)
-            && let Some(number) = take(&mut self.keep, &mut self.dice)
+        // Use the permanent numbers sparingly, so that they last for 15 minutes of faults at the default load.
+        if self.rng.random_ratio(1, 20)
+            && let Some(number) = take_random(&mut self.permanent, &mut self.rng)
         {
-            return Some(Write::Keep(number));
+            return Some(Write::SuppressPermanently(number));
         }
-        let release = self.dice.random_ratio(1, 2);
-        if release && let Some(number) = take(&mut self.suppressed, &mut self.dice) {
-            return Some(Write::Release(number));
+        let prefer_removal = self.rng.random_ratio(1, 2);
+        if prefer_removal && let Some(number) = take_random(&mut self.suppressed, &mut self.rng) {
+            return Some(Write::Remove(number));
         }
-        if let Some(number) = take(&mut self.free, &mut self.dice) {
+        if let Some(number) = take_random(&mut self.unsuppressed, &mut self.rng) {
             return Some(Write::Suppress(number));
         }
-        if let Some(number) = take(&mut self.suppressed, &mut self.dice) {
-            return Some(Write::Release(number));
+        if let Some(number) = take_random(&mut self.suppressed, &mut self.rng) {
+            return Some(Write::Remove(number));
         }
-        take(&mut self.keep, &mut self.dice).map(Write::Keep)
+        take_random(&mut self.permanent, &mut self.rng).map(Write::SuppressPermanently)
     }
 
-    /// What became of the write that was chosen last.
-    pub fn learn(&mut self, write: Write, outcome: Outcome) {
+    /// Updates the number's state with the outcome of the last write.
+    pub fn record_outcome(&mut self, write: Write, outcome: Outcome) {
         match (write, outcome) {
-            (Write::Keep(_), _) => {}
-            // A suppression that may stand is released as one that does.
+            (Write::SuppressPermanently(_), _) => {}
+            // A suppression that may have taken effect is later removed like one that did.
             (Write::Suppress(number), Outcome::Acknowledged | Outcome::Unknown) => self.suppressed.push(number),
-            (Write::Release(number), Outcome::Refused) => self.suppressed.push(number),
-            (Write::Suppress(number), Outcome::Refused) => self.free.push(number),
-            (Write::Release(number), Outcome::Acknowledged) => self.free.push(number),
-            (Write::Release(_), Outcome::Unknown) => {}
+            (Write::Remove(number), Outcome::Rejected) => self.suppressed.push(number),
+            (Write::Suppress(number), Outcome::Rejected) => self.unsuppressed.push(number),
+            (Write::Remove(number), Outcome::Acknowledged) => self.unsuppressed.push(number),
+            (Write::Remove(_), Outcome::Unknown) => {}
         }
     }
 }
 
-fn take(from: &mut Vec<PhoneNumber>, dice: &mut StdRng) -> Option<PhoneNumber> {
-    if from.is_empty() {
+fn take_random(pool: &mut Vec<PhoneNumber>, rng: &mut StdRng) -> Option<PhoneNumber> {
+    if pool.is_empty() {
         return None;
     }
-    let at = dice.random_range(0..from.len());
-    Some(from.swap_remove(at))
+    let index = rng.random_range(0..pool.len());
+    Some(pool.swap_remove(index))
 }

@@ -1,8 +1,9 @@
-//! Clients that check and suppress while faults happen, and write down what they saw.
+//! Clients that check and suppress numbers during faults, and record the results.
 //!
-//! Each client is a thread of its own with two loops: one checks, one suppresses and releases. So
-//! checks go on while a write waits for an election, and no client's clock waits for another's work. [`Workload::start`] begins, [`Workload::stop`] gives the history,
-//! [`sweep`] asks for every number once more at the end.
+//! Each client has its own thread with 2 loops: one sends checks, and one adds and removes suppressions (opt-outs).
+//! Checks therefore continue while a write waits for an election, and one client's work does not distort another's
+//! timing. [`Workload::start`] starts the clients, [`Workload::stop`] returns the history, and [`sweep`] checks every
+//! number once more at the end.
 
 mod chooser;
 mod recorder;
@@ -19,33 +20,32 @@ use dnc_core::number::PhoneNumber;
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use self::chooser::{Chooser, Recent, Write, Writer};
+use self::chooser::{CheckChooser, RecentSuppressions, Write, WriteChooser};
 use self::recorder::Recorder;
-pub use self::target::{Routers, Target};
+pub use self::target::{ClusterTarget, Target};
 use crate::history::{self, Event, Operation, Outcome, Report};
-use crate::numbers::Numbers;
+use crate::numbers::TestNumbers;
 
-/// Time in which a check must be answered.
+/// The maximum acceptable latency of a check.
 pub const CHECK_DEADLINE: Duration = Duration::from_secs(1);
 
-/// How long clients may take to end their last operation.
-const STOP_LIMIT: Duration = Duration::from_secs(30);
+/// How long clients may take to finish their last operation.
+const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Numbers in one bulk check of the final sweep.
-const SWEEP_BULK: usize = 100;
+const SWEEP_BATCH_SIZE: usize = 100;
 
-/// How much load, and of what kind.
+/// The rate and mix of a workload's requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Load {
-    /// Clients.
+pub struct WorkloadConfig {
+    /// The number of concurrent clients.
     pub clients: u32,
-    /// Checks a second, of all clients together; a bulk check counts as one.
+    /// Checks per second across all clients. A bulk check counts as one.
     pub checks_per_s: u32,
-    /// Writes a second, of all clients together.
+    /// Writes per second across all clients.
     pub writes_per_s: u32,
-    /// Numbers in a bulk check; every eighth check is one.
-    pub bulk: usize,
-    /// Decides which client asks what.
+    /// Numbers per bulk check. About 1 in 8 checks is a bulk check.
+    pub bulk_size: usize,
+    /// The seed for each client's choice of requests.
     pub seed: u64,
 }
 
@@ -53,44 +53,45 @@ pub struct Load {
 #[derive(Debug)]
 pub struct Workload {
     recorder: Arc<Recorder>,
-    numbers: Arc<Numbers>,
+    numbers: Arc<TestNumbers>,
     clients: Vec<JoinHandle<Result<()>>>,
-    // Also when nobody waits for its end.
+    // Stops the clients even if the workload is dropped without calling `stop`.
     stop: DropGuard,
 }
 
-// === impl Load ===
+// === impl WorkloadConfig ===
 
-impl Default for Load {
+impl Default for WorkloadConfig {
     fn default() -> Self {
-        Load { clients: 4, checks_per_s: 180, writes_per_s: 20, bulk: 20, seed: 1 }
+        WorkloadConfig { clients: 4, checks_per_s: 180, writes_per_s: 20, bulk_size: 20, seed: 1 }
     }
 }
 
 // === impl Workload ===
 
 impl Workload {
-    /// Begins. Each client has its own target; there must be one for each.
-    pub fn start<T: Target>(targets: Vec<T>, numbers: Numbers, load: Load) -> Workload {
-        assert_eq!(targets.len(), load.clients as usize, "one target for each client");
-        assert_eq!(targets.len(), numbers.own.len(), "one pool for each client");
+    /// Starts the clients. Panics unless there is one target and one pool of writable numbers per client.
+    pub fn start<T: Target>(targets: Vec<T>, numbers: TestNumbers, config: WorkloadConfig) -> Workload {
+        assert_eq!(targets.len(), config.clients as usize, "one target for each client");
+        assert_eq!(targets.len(), numbers.writable.len(), "one pool for each client");
         let recorder = Arc::new(Recorder::new());
         let numbers = Arc::new(numbers);
-        let recent = Arc::new(Recent::default());
+        let recent = Arc::new(RecentSuppressions::default());
         let stop = CancellationToken::new();
-        let pace = move |per_s: u32| Duration::from_secs(1) * load.clients / per_s.max(1);
+        let period = move |per_s: u32| Duration::from_secs(1) * config.clients / per_s.max(1);
         let mut clients = Vec::new();
         for (target, client) in targets.into_iter().zip(0u32..) {
-            let seed = load.seed.wrapping_mul(1_000_003).wrapping_add(u64::from(client));
-            let chooser = Chooser::new(numbers.clone(), recent.clone(), load.bulk, seed);
-            let writer = Writer::new(numbers.own[client as usize].clone(), seed);
-            let one = Client { client, target, recorder: recorder.clone(), recent: recent.clone(), stop: stop.clone() };
+            let seed = config.seed.wrapping_mul(1_000_003).wrapping_add(u64::from(client));
+            let chooser = CheckChooser::new(numbers.clone(), recent.clone(), config.bulk_size, seed);
+            let writer = WriteChooser::new(numbers.writable[client as usize].clone(), seed);
+            let worker =
+                Client { client, target, recorder: recorder.clone(), recent: recent.clone(), stop: stop.clone() };
             clients.push(std::thread::spawn(move || {
                 let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
                 runtime.block_on(async {
                     tokio::join!(
-                        one.check_on(chooser, pace(load.checks_per_s)),
-                        one.write_on(writer, pace(load.writes_per_s))
+                        worker.check_loop(chooser, period(config.checks_per_s)),
+                        worker.write_loop(writer, period(config.writes_per_s))
                     )
                 });
                 Ok(())
@@ -99,17 +100,19 @@ impl Workload {
         Workload { recorder, numbers, clients, stop: stop.drop_guard() }
     }
 
-    /// The moment it is, by the clock of the history.
+    /// The current time on the history's clock.
     pub fn now(&self) -> history::Moment {
         self.recorder.now()
     }
 
-    /// After a restore, sends the suppressions again that were acknowledged in the window that it may lack, and returns their count.
-    /// The releases since the window began are not sent again, so they no longer count as certain.
+    /// After a restore, resends the suppressions acknowledged during `window`, which the backup may lack, and returns
+    /// their count. Removals since the start of the window are not resent, so their outcome becomes unknown.
     pub async fn resend<T: Target>(&self, target: &T, window: std::ops::Range<history::Moment>) -> Result<usize> {
-        self.recorder.doubt_releases(window.start);
+        self.recorder.mark_removals_unknown(window.start);
         let mut events = self.recorder.events();
-        events.retain(|it| it.operation == Operation::Suppress(Outcome::Acknowledged) && window.contains(&it.ended));
+        events.retain(|event| {
+            event.operation == Operation::Suppress(Outcome::Acknowledged) && window.contains(&event.ended)
+        });
         for Event { client, number, .. } in events.iter().cloned() {
             let started = self.now();
             let outcome = target.suppress(number).await;
@@ -127,59 +130,60 @@ impl Workload {
         Ok(events.len())
     }
 
-    /// What the history says so far. Suppressions of which it is too early to tell count as kept.
+    /// Validates the history so far. There is no final sweep, so suppressions that were not checked again are assumed
+    /// to be intact.
     pub fn report(&self) -> Report {
-        history::check(&self.numbers.world(), &self.recorder.events(), &[], CHECK_DEADLINE)
+        history::check(&self.numbers.ground_truth(), &self.recorder.events(), &[], CHECK_DEADLINE)
     }
 
-    /// Lets every client end what it is doing, and gives the history.
+    /// Waits for every client to finish its current operation, and returns the history.
     pub async fn stop(self) -> Result<History> {
         self.stop.disarm().cancel();
         let clients = self.clients;
-        let ended = tokio::task::spawn_blocking(move || {
+        let joined = tokio::task::spawn_blocking(move || {
             clients.into_iter().try_for_each(|client| match client.join() {
-                Ok(ended) => ended,
-                Err(_) => bail!("a client broke down"),
+                Ok(joined) => joined,
+                Err(_) => bail!("a client panicked"),
             })
         });
-        tokio::time::timeout(STOP_LIMIT, ended)
+        tokio::time::timeout(STOP_TIMEOUT, joined)
             .await
-            .with_context(|| format!("a client did not end within {STOP_LIMIT:?}"))???;
+            .with_context(|| format!("a client did not stop within {STOP_TIMEOUT:?}"))???;
         Ok(History { recorder: self.recorder, numbers: self.numbers })
     }
 }
 
-/// The history of a workload that has ended.
+/// The history of a stopped workload.
 #[derive(Debug)]
 pub struct History {
     recorder: Arc<Recorder>,
-    numbers: Arc<Numbers>,
+    numbers: Arc<TestNumbers>,
 }
 
 // === impl History ===
 
 impl History {
-    /// All that the clients saw.
+    /// Returns all recorded operations.
     pub fn events(&self) -> Vec<Event> {
         self.recorder.events()
     }
 
-    /// Asks for every number once more. The replicas should have caught up before.
+    /// Checks every number once more. Wait for the replicas to catch up first.
     pub async fn sweep<T: Target>(&self, target: &T) -> Vec<Event> {
         sweep(target, &self.numbers, self.recorder.clone()).await
     }
 
-    /// Asks for every number once more, and judges the whole. The replicas should have caught up before.
-    pub async fn judge<T: Target>(self, target: &T) -> Report {
+    /// Runs the final sweep and validates the whole history. Wait for the replicas to catch up first.
+    pub async fn validate<T: Target>(self, target: &T) -> Report {
         let sweep = self.sweep(target).await;
-        history::check(&self.numbers.world(), &self.events(), &sweep, CHECK_DEADLINE)
+        history::check(&self.numbers.ground_truth(), &self.events(), &sweep, CHECK_DEADLINE)
     }
 }
 
 /// Checks every number of the workload, in bulk.
-async fn sweep<T: Target>(target: &T, numbers: &Numbers, recorder: Arc<Recorder>) -> Vec<Event> {
+async fn sweep<T: Target>(target: &T, numbers: &TestNumbers, recorder: Arc<Recorder>) -> Vec<Event> {
     let all: Vec<PhoneNumber> = numbers
-        .own
+        .writable
         .iter()
         .flatten()
         .chain(&numbers.listed)
@@ -188,56 +192,57 @@ async fn sweep<T: Target>(target: &T, numbers: &Numbers, recorder: Arc<Recorder>
         .copied()
         .collect();
     let mut events = Vec::with_capacity(all.len());
-    for numbers in all.chunks(SWEEP_BULK) {
+    for numbers in all.chunks(SWEEP_BATCH_SIZE) {
         let started = recorder.now();
-        let answers = target.check_all(numbers).await;
+        let results = target.check_all(numbers).await;
         let ended = recorder.now();
-        for (number, answer) in numbers.iter().zip(answers) {
+        for (number, result) in numbers.iter().zip(results) {
             events.push(Event {
                 client: u32::MAX,
                 number: *number,
                 started,
                 ended,
-                operation: Operation::Check(answer),
+                operation: Operation::Check(result),
             });
         }
     }
     events
 }
 
-/// One client.
 struct Client<T> {
     client: u32,
     target: T,
     recorder: Arc<Recorder>,
-    recent: Arc<Recent>,
+    recent: Arc<RecentSuppressions>,
     stop: CancellationToken,
 }
 
 // === impl Client ===
 
 impl<T: Target> Client<T> {
-    async fn check_on(&self, mut chooser: Chooser, pace: Duration) {
-        let mut ticks = interval(pace);
+    async fn check_loop(&self, mut chooser: CheckChooser, period: Duration) {
+        let mut ticks = interval(period);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         while self.tick(&mut ticks).await {
             self.check(&chooser.next()).await;
         }
     }
 
-    async fn write_on(&self, mut writer: Writer, pace: Duration) {
-        let mut ticks = interval(pace);
+    async fn write_loop(&self, mut writer: WriteChooser, period: Duration) {
+        let mut ticks = interval(period);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         while self.tick(&mut ticks).await {
             let Some(write) = writer.next() else {
-                // Its numbers are used up; it has nothing more to write.
+                // This client has used up its writable numbers.
                 return;
             };
             let outcome = self.write(write).await;
-            writer.learn(write, outcome);
-            if let (Write::Suppress(number) | Write::Keep(number), Outcome::Acknowledged) = (write, outcome) {
+            writer.record_outcome(write, outcome);
+            if let (Write::Suppress(number) | Write::SuppressPermanently(number), Outcome::Acknowledged) =
+                (write, outcome)
+            {
                 self.recent.push(number);
-                // The very next check is the hardest.
+                // A check right after the acknowledgment is the most likely to expose a stale read.
                 self.check(&[number]).await;
             }
         }
@@ -253,18 +258,18 @@ impl<T: Target> Client<T> {
 
     async fn check(&self, numbers: &[PhoneNumber]) {
         let started = self.recorder.now();
-        let answers = match numbers {
-            [one] => vec![self.target.check(*one).await],
+        let results = match numbers {
+            [number] => vec![self.target.check(*number).await],
             _ => self.target.check_all(numbers).await,
         };
         let ended = self.recorder.now();
-        for (number, answer) in numbers.iter().zip(answers) {
+        for (number, result) in numbers.iter().zip(results) {
             self.recorder.record(Event {
                 client: self.client,
                 number: *number,
                 started,
                 ended,
-                operation: Operation::Check(answer),
+                operation: Operation::Check(result),
             });
         }
     }
@@ -272,10 +277,10 @@ impl<T: Target> Client<T> {
     async fn write(&self, write: Write) -> Outcome {
         let started = self.recorder.now();
         let (number, outcome, operation): (_, _, fn(Outcome) -> Operation) = match write {
-            Write::Suppress(number) | Write::Keep(number) => {
+            Write::Suppress(number) | Write::SuppressPermanently(number) => {
                 (number, self.target.suppress(number).await, Operation::Suppress)
             }
-            Write::Release(number) => (number, self.target.release(number).await, Operation::Release),
+            Write::Remove(number) => (number, self.target.remove_suppression(number).await, Operation::Remove),
         };
         self.recorder.record(Event {
             client: self.client,

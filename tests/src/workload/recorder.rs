@@ -1,47 +1,47 @@
-//! Where clients write down what they saw.
+//! Records the operations of all workload clients.
 
 use std::sync::Mutex;
 use std::time::Instant;
 
 use crate::history::{Event, Moment, Operation, Outcome};
 
-/// A history as it grows, with the one clock for all of it.
+/// A growing history, with the single clock that timestamps its events.
 #[derive(Debug)]
 pub struct Recorder {
-    began: Instant,
+    started: Instant,
     events: Mutex<Vec<Event>>,
 }
 
 // === impl Recorder ===
 
 impl Recorder {
-    /// An empty history that begins now.
+    /// Creates an empty history whose clock starts now.
     pub fn new() -> Recorder {
-        Recorder { began: Instant::now(), events: Mutex::default() }
+        Recorder { started: Instant::now(), events: Mutex::default() }
     }
 
-    /// The moment it is.
+    /// The current time on the history's clock.
     pub fn now(&self) -> Moment {
-        // 584 years fit.
-        Moment(u64::try_from(self.began.elapsed().as_nanos()).unwrap_or(u64::MAX))
+        // A u64 holds 584 years of nanoseconds.
+        Moment(u64::try_from(self.started.elapsed().as_nanos()).unwrap_or(u64::MAX))
     }
 
-    /// Adds what a client saw.
+    /// Appends a completed operation.
     pub fn record(&self, event: Event) {
-        self.events.lock().expect("nobody panics while holding it").push(event);
+        self.events.lock().expect("the lock is not poisoned").push(event);
     }
 
-    /// Marks the releases that ended after a moment as uncertain.
-    pub fn doubt_releases(&self, after: Moment) {
-        for event in self.events.lock().expect("nobody panics while holding it").iter_mut() {
-            if event.ended > after && event.operation == Operation::Release(Outcome::Acknowledged) {
-                event.operation = Operation::Release(Outcome::Unknown);
+    /// Changes the outcome of removals that were acknowledged later than `after` to unknown.
+    pub fn mark_removals_unknown(&self, after: Moment) {
+        for event in self.events.lock().expect("the lock is not poisoned").iter_mut() {
+            if event.ended > after && event.operation == Operation::Remove(Outcome::Acknowledged) {
+                event.operation = Operation::Remove(Outcome::Unknown);
             }
         }
     }
 
-    /// All that was seen so far.
+    /// Returns a copy of all events so far.
     pub fn events(&self) -> Vec<Event> {
-        self.events.lock().expect("nobody panics while holding it").clone()
+        self.events.lock().expect("the lock is not poisoned").clone()
     }
 }

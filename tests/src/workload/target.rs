@@ -1,4 +1,5 @@
-//! What a client talks to: a cluster through the documented client, or, in the kit's own tests, anything.
+//! The system that a workload runs against: a real cluster through the public client, or a fake in the harness's own
+//! tests.
 
 use std::future::Future;
 
@@ -9,57 +10,57 @@ use dnc_core::verdict::Verdict;
 use dnc_proto::v1;
 use tonic::Code;
 
-use crate::cluster::Contact;
+use crate::cluster::RouterEndpoint;
 use crate::grpc;
-use crate::history::{Outcome, TWO_REVISIONS};
+use crate::history::{MIXED_REVISIONS_ERROR, Outcome};
 
-/// Answers checks and takes writes.
+/// A system that serves checks and writes.
 pub trait Target: Send + Sync + 'static {
     /// Checks one number.
     fn check(&self, number: PhoneNumber) -> impl Future<Output = Result<Verdict, String>>;
 
-    /// Checks several in bulk: one answer for each, in their order.
+    /// Checks several numbers in one request, and returns one result per number, in order.
     fn check_all(&self, numbers: &[PhoneNumber]) -> impl Future<Output = Vec<Result<Verdict, String>>>;
 
     /// Suppresses a number.
     fn suppress(&self, number: PhoneNumber) -> impl Future<Output = Outcome>;
 
-    /// Releases all suppressions of a number.
-    fn release(&self, number: PhoneNumber) -> impl Future<Output = Outcome>;
+    /// Removes all suppressions of a number.
+    fn remove_suppression(&self, number: PhoneNumber) -> impl Future<Output = Outcome>;
 }
 
-/// The routers of a cluster, called by the documented retry policy.
+/// A real cluster, accessed through its routers with the documented retry policy.
 #[derive(Clone)]
-pub struct Routers {
+pub struct ClusterTarget {
     client: Client,
 }
 
-// === impl Routers ===
+// === impl ClusterTarget ===
 
-impl Routers {
-    /// Tries these routers, the first one first.
-    pub fn new(contacts: &[Contact]) -> Result<Routers> {
-        Ok(Routers { client: Contact::client(contacts)? })
+impl ClusterTarget {
+    /// Creates a target that tries these routers in order.
+    pub fn new(endpoints: &[RouterEndpoint]) -> Result<ClusterTarget> {
+        Ok(ClusterTarget { client: RouterEndpoint::client(endpoints)? })
     }
 
-    /// One for each of so many clients, each with connections of its own; every router is the first one of some.
-    pub fn for_clients(contacts: &[Contact], clients: u32) -> Result<Vec<Routers>> {
-        let mut contacts = contacts.to_vec();
+    /// Creates one target per client, each with its own connections. The preferred router is assigned round-robin.
+    pub fn for_clients(endpoints: &[RouterEndpoint], clients: u32) -> Result<Vec<ClusterTarget>> {
+        let mut endpoints = endpoints.to_vec();
         (0..clients)
             .map(|_| {
-                let routers = Routers::new(&contacts);
-                contacts.rotate_left(1);
-                routers
+                let target = ClusterTarget::new(&endpoints);
+                endpoints.rotate_left(1);
+                target
             })
             .collect()
     }
 }
 
-impl Target for Routers {
+impl Target for ClusterTarget {
     async fn check(&self, number: PhoneNumber) -> Result<Verdict, String> {
         let request = v1::CheckRequest { phone_number: number.to_string(), ..v1::CheckRequest::default() };
         let response = self.client.check(request).await.map_err(|error| error.to_string())?;
-        answer(number, &response)
+        extract_verdict(number, &response)
     }
 
     async fn check_all(&self, numbers: &[PhoneNumber]) -> Vec<Result<Verdict, String>> {
@@ -69,12 +70,12 @@ impl Target for Routers {
         let failed = |error: String| vec![Err(error); numbers.len()];
         match self.client.bulk_check(request).await {
             Ok(response) if response.results.iter().any(|result| result.revision != response.revision) => {
-                failed(TWO_REVISIONS.into())
+                failed(MIXED_REVISIONS_ERROR.into())
             }
             Ok(response) if response.results.len() == numbers.len() => {
-                numbers.iter().zip(&response.results).map(|(number, result)| answer(*number, result)).collect()
+                numbers.iter().zip(&response.results).map(|(number, result)| extract_verdict(*number, result)).collect()
             }
-            Ok(response) => failed(format!("{} answers to {} numbers", response.results.len(), numbers.len())),
+            Ok(response) => failed(format!("{} results for {} numbers", response.results.len(), numbers.len())),
             Err(error) => failed(error.to_string()),
         }
     }
@@ -89,7 +90,7 @@ impl Target for Routers {
         outcome(self.client.add_suppression(request).await)
     }
 
-    async fn release(&self, number: PhoneNumber) -> Outcome {
+    async fn remove_suppression(&self, number: PhoneNumber) -> Outcome {
         let request = v1::RemoveSuppressionRequest {
             phone_number: number.to_string(),
             reason: "entered by mistake".into(),
@@ -100,21 +101,21 @@ impl Target for Routers {
     }
 }
 
-fn answer(number: PhoneNumber, response: &v1::CheckResponse) -> Result<Verdict, String> {
+fn extract_verdict(number: PhoneNumber, response: &v1::CheckResponse) -> Result<Verdict, String> {
     if response.phone_number != number.to_string() {
-        return Err("the answer is about another number".into());
+        return Err("the response is for a different number".into());
     }
     grpc::verdict(response).map_err(|error| error.to_string())
 }
 
-/// Only what says so for certain counts as refused.
-fn outcome<T>(answer: Result<T, Error>) -> Outcome {
-    let Err(error) = answer else {
+/// A write counts as rejected only if the error guarantees that it had no effect.
+fn outcome<T>(result: Result<T, Error>) -> Outcome {
+    let Err(error) = result else {
         return Outcome::Acknowledged;
     };
     match error {
         Error::Status(status) => match status.code() {
-            Code::InvalidArgument | Code::NotFound | Code::FailedPrecondition => Outcome::Refused,
+            Code::InvalidArgument | Code::NotFound | Code::FailedPrecondition => Outcome::Rejected,
             _ => Outcome::Unknown,
         },
         _ => Outcome::Unknown,

@@ -5,37 +5,37 @@ use anyhow::Result;
 use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::{Cause, Verdict};
 
-use super::chooser::{Chooser, Recent, Write, Writer};
-use super::{Load, Target, Workload};
-use crate::history::{Kind, Outcome, Report, World};
-use crate::numbers::Numbers;
+use super::chooser::{CheckChooser, RecentSuppressions, Write, WriteChooser};
+use super::{Target, Workload, WorkloadConfig};
+use crate::history::{GroundTruth, Outcome, Report, ViolationKind};
+use crate::numbers::TestNumbers;
 use crate::wait::until;
 
-/// A cluster in memory, honest or not.
+/// An in-memory cluster with an optional injected bug.
 #[derive(Clone)]
-struct Memory {
-    world: Arc<World>,
+struct FakeTarget {
+    truth: Arc<GroundTruth>,
     suppressed: Arc<Mutex<BTreeSet<PhoneNumber>>>,
-    lie: Lie,
+    bug: InjectedBug,
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Lie {
+enum InjectedBug {
     None,
-    /// Acknowledges suppressions and forgets every fifth.
-    Forget,
-    /// Cannot answer for uncovered numbers.
-    Fail,
+    /// Acknowledges all suppressions, but loses 1 in 5.
+    LoseWrites,
+    /// Returns an error for numbers that no list covers.
+    FailChecks,
 }
 
-impl Memory {
+impl FakeTarget {
     fn verdict(&self, number: PhoneNumber) -> Result<Verdict, String> {
-        let covered = self.world.covered.contains(&number.area());
-        if self.lie == Lie::Fail && !covered {
+        let covered = self.truth.covered.contains(&number.area());
+        if self.bug == InjectedBug::FailChecks && !covered {
             return Err("no router answers".into());
         }
         let suppressed = self.suppressed.lock().expect("not poisoned").contains(&number);
-        Ok(if suppressed || self.world.listed.contains(&number) {
+        Ok(if suppressed || self.truth.listed.contains(&number) {
             Verdict::Listed
         } else if covered {
             Verdict::Clear
@@ -45,7 +45,7 @@ impl Memory {
     }
 }
 
-impl Target for Memory {
+impl Target for FakeTarget {
     async fn check(&self, number: PhoneNumber) -> Result<Verdict, String> {
         self.verdict(number)
     }
@@ -55,99 +55,101 @@ impl Target for Memory {
     }
 
     async fn suppress(&self, number: PhoneNumber) -> Outcome {
-        if self.lie != Lie::Forget || !number.to_u64().is_multiple_of(5) {
+        if self.bug != InjectedBug::LoseWrites || !number.to_u64().is_multiple_of(5) {
             self.suppressed.lock().expect("not poisoned").insert(number);
         }
         Outcome::Acknowledged
     }
 
-    async fn release(&self, number: PhoneNumber) -> Outcome {
+    async fn remove_suppression(&self, number: PhoneNumber) -> Outcome {
         self.suppressed.lock().expect("not poisoned").remove(&number);
         Outcome::Acknowledged
     }
 }
 
-async fn run(lie: Lie) -> Report {
-    let numbers = Numbers::for_clients(2);
-    let memory = Memory { world: Arc::new(numbers.world()), suppressed: Arc::default(), lie };
-    let load = Load { clients: 2, checks_per_s: 2_000, writes_per_s: 1_000, ..Load::default() };
-    let workload = Workload::start(vec![memory.clone(), memory.clone()], numbers, load);
-    until(std::time::Duration::from_secs(20), "some history", || {
+async fn run(bug: InjectedBug) -> Report {
+    let numbers = TestNumbers::for_clients(2);
+    let target = FakeTarget { truth: Arc::new(numbers.ground_truth()), suppressed: Arc::default(), bug };
+    let config = WorkloadConfig { clients: 2, checks_per_s: 2_000, writes_per_s: 1_000, ..WorkloadConfig::default() };
+    let workload = Workload::start(vec![target.clone(), target.clone()], numbers, config);
+    until(std::time::Duration::from_secs(20), "enough recorded operations", || {
         let counts = workload.report().counts;
-        let enough = counts.checks > 500 && counts.suppressed > 100 && counts.released > 20;
+        let enough = counts.checks > 500 && counts.suppressed > 100 && counts.removed > 20;
         async move { Ok(enough.then_some(())) }
     })
     .await
-    .expect("it goes on");
-    workload.stop().await.expect("it ends").judge(&memory).await
+    .expect("the workload should make progress");
+    workload.stop().await.expect("the workload should stop").validate(&target).await
 }
 
 #[tokio::test]
-async fn an_honest_cluster_passes() {
-    let report = run(Lie::None).await;
-    assert!(report.holds(), "{report}");
+async fn correct_cluster_passes() {
+    let report = run(InjectedBug::None).await;
+    assert!(report.is_valid(), "{report}");
 }
 
 #[tokio::test]
-async fn a_cluster_that_forgets_is_caught_during_the_run_and_at_its_end() {
-    let report = run(Lie::Forget).await;
-    assert!(report.count(Kind::FalseClear) > 0, "{report}");
-    assert!(report.count(Kind::Lost) > 0, "{report}");
+async fn detects_lost_writes_during_run_and_in_final_sweep() {
+    let report = run(InjectedBug::LoseWrites).await;
+    assert!(report.count(ViolationKind::FalseClear) > 0, "{report}");
+    assert!(report.count(ViolationKind::LostSuppression) > 0, "{report}");
 }
 
 #[tokio::test]
-async fn a_cluster_that_cannot_answer_is_caught() {
-    let report = run(Lie::Fail).await;
-    assert!(report.count(Kind::FailedCheck) > 0, "{report}");
-    assert_eq!(report.count(Kind::FalseClear), 0, "{report}");
+async fn detects_failed_checks() {
+    let report = run(InjectedBug::FailChecks).await;
+    assert!(report.count(ViolationKind::FailedCheck) > 0, "{report}");
+    assert_eq!(report.count(ViolationKind::FalseClear), 0, "{report}");
 }
 
 #[test]
-fn a_seed_decides_what_is_checked() {
-    let numbers = Arc::new(Numbers::for_clients(4));
-    let asked = |seed| -> Vec<PhoneNumber> {
-        let mut chooser = Chooser::new(numbers.clone(), Arc::new(Recent::default()), 20, seed);
+fn seed_determines_checked_numbers() {
+    let numbers = Arc::new(TestNumbers::for_clients(4));
+    let checked = |seed| -> Vec<PhoneNumber> {
+        let mut chooser = CheckChooser::new(numbers.clone(), Arc::new(RecentSuppressions::default()), 20, seed);
         (0..200).flat_map(|_| chooser.next()).collect()
     };
-    assert_eq!(asked(7), asked(7));
-    assert_ne!(asked(7), asked(8));
+    assert_eq!(checked(7), checked(7));
+    assert_ne!(checked(7), checked(8));
     let numbers = numbers.clone();
-    for kind in [&numbers.listed, &numbers.clear, &numbers.uncovered, &numbers.own[0], &numbers.own[3]] {
-        assert!(asked(7).iter().any(|number| kind.contains(number)));
+    for group in [&numbers.listed, &numbers.clear, &numbers.uncovered, &numbers.writable[0], &numbers.writable[3]] {
+        assert!(checked(7).iter().any(|number| group.contains(number)));
     }
 }
 
 #[test]
-fn a_writer_never_releases_what_it_keeps_and_leaves_alone_what_is_uncertain() {
-    let own: Vec<PhoneNumber> = Numbers::for_clients(4).own[0].clone();
-    let mut writer = Writer::new(own, 3);
-    let mut kept = BTreeSet::new();
+fn writer_never_reuses_permanent_or_uncertain_numbers() {
+    let numbers: Vec<PhoneNumber> = TestNumbers::for_clients(4).writable[0].clone();
+    let mut writer = WriteChooser::new(numbers, 3);
+    let mut permanent = BTreeSet::new();
     let mut uncertain = BTreeSet::new();
-    let mut standing: BTreeMap<PhoneNumber, bool> = BTreeMap::new();
-    for turn in 0..2_000 {
+    let mut suppressed: BTreeMap<PhoneNumber, bool> = BTreeMap::new();
+    for step in 0..2_000 {
         let Some(write) = writer.next() else { break };
-        let outcome = match turn % 10 {
+        let outcome = match step % 10 {
             0 => Outcome::Unknown,
-            1 => Outcome::Refused,
+            1 => Outcome::Rejected,
             _ => Outcome::Acknowledged,
         };
         match write {
-            Write::Keep(number) => assert!(kept.insert(number), "once only"),
-            Write::Suppress(number) => {
-                assert_ne!(standing.insert(number, outcome != Outcome::Refused), Some(true));
-                assert!(!uncertain.contains(&number) && !kept.contains(&number));
+            Write::SuppressPermanently(number) => {
+                assert!(permanent.insert(number), "a number should be permanently suppressed only once")
             }
-            Write::Release(number) => {
-                assert_eq!(standing.get(&number), Some(&true));
-                assert!(!uncertain.contains(&number) && !kept.contains(&number));
+            Write::Suppress(number) => {
+                assert_ne!(suppressed.insert(number, outcome != Outcome::Rejected), Some(true));
+                assert!(!uncertain.contains(&number) && !permanent.contains(&number));
+            }
+            Write::Remove(number) => {
+                assert_eq!(suppressed.get(&number), Some(&true));
+                assert!(!uncertain.contains(&number) && !permanent.contains(&number));
                 match outcome {
-                    Outcome::Acknowledged => drop(standing.insert(number, false)),
+                    Outcome::Acknowledged => drop(suppressed.insert(number, false)),
                     Outcome::Unknown => drop(uncertain.insert(number)),
-                    Outcome::Refused => {}
+                    Outcome::Rejected => {}
                 }
             }
         }
-        writer.learn(write, outcome);
+        writer.record_outcome(write, outcome);
     }
-    assert!(kept.len() > 50 && uncertain.len() > 20, "{} {}", kept.len(), uncertain.len());
+    assert!(permanent.len() > 50 && uncertain.len() > 20, "{} {}", permanent.len(), uncertain.len());
 }

@@ -7,16 +7,16 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use dnc_core::number::PhoneNumber;
 use dnc_core::release::LEVEL;
-use dnc_tests::cluster::{Audited, Cluster, Loopback, READY_LIMIT, Size};
+use dnc_tests::cluster::{Cluster, ClusterSize, Loopback, READY_TIMEOUT, WithAuditLog};
 use dnc_tests::http;
-use dnc_tests::numbers::Numbers;
+use dnc_tests::numbers::TestNumbers;
 use dnc_tests::wait::until;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A dialer that uses every integration.
 struct Dialer {
@@ -34,7 +34,7 @@ impl Dialer {
     async fn redis(&self, command: &str) -> Result<String> {
         let (mut socket, mut replies) = (TcpStream::connect(self.resp).await?, String::new());
         socket.write_all(format!("AUTH {}\r\n{command}\r\nQUIT\r\n", self.key).as_bytes()).await?;
-        timeout(LIMIT, socket.read_to_string(&mut replies)).await??;
+        timeout(TIMEOUT, socket.read_to_string(&mut replies)).await??;
         Ok(replies.lines().nth(1).context("a reply")?.into())
     }
 
@@ -48,7 +48,7 @@ impl Dialer {
         );
         for _ in 0..2 {
             socket.send_to(invite.as_bytes(), self.sip).await?;
-            timeout(LIMIT, socket.recv(&mut response)).await??;
+            timeout(TIMEOUT, socket.recv(&mut response)).await??;
         }
         Ok(String::from_utf8_lossy(&response[8..11]).into())
     }
@@ -56,42 +56,44 @@ impl Dialer {
     /// The replies of SIP, the switch check, the proxy check, the scrub and Redis.
     async fn check(&self, number: PhoneNumber) -> Result<String> {
         let sip = self.invite(number).await?;
-        let word = self.get(&format!("/switch/check/{number}"), &[]).await?.text();
+        let switch = self.get(&format!("/switch/check/{number}"), &[]).await?.text();
         let authz = self.get("/authz", &[("x-dnc-number", &number.to_string())]).await?.status;
         let row = self.get(&format!("/app/main/rpc/scrub?phoneList={}", number.to_u64()), &[]).await?.text();
         let member = self.redis(&format!("SISMEMBER dnc {number}")).await?;
-        Ok(format!("{sip} {word} {authz} {} {member}", row.split(',').nth(1).context("a code")?))
+        Ok(format!("{sip} {switch} {authz} {} {member}", row.split(',').nth(1).context("a code")?))
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_integration_is_audited_sees_opt_outs_and_blocks_when_the_nodes_are_down() -> Result<()> {
-    let mut cluster = Cluster::start_in(Size { meta: 1, nodes: 3, routers: 1 }, &mut Audited(Loopback, 1)).await?;
-    until(LIMIT, "the feature level", || async { Ok((cluster.catalog().await?.level == LEVEL).then_some(())) }).await?;
-    let (numbers, rest) = (Numbers::for_clients(1), cluster.routers[0].http);
+    let mut cluster =
+        Cluster::start_in(ClusterSize { meta: 1, nodes: 3, routers: 1 }, &mut WithAuditLog(Loopback, 1)).await?;
+    until(TIMEOUT, "the feature level", || async { Ok((cluster.catalog().await?.level == LEVEL).then_some(())) })
+        .await?;
+    let (numbers, rest) = (TestNumbers::for_clients(1), cluster.routers[0].http);
     cluster.import(&numbers.list_files()).await?;
-    let made = http::post(rest, "/api/v1/dnc/keys", &json!({"name": "dialer", "role": "compliance"})).await?.json()?;
-    let (key, key_file) = (made["secret"].as_str().context("a key")?, cluster.folder().join("sbc.key"));
+    let created =
+        http::post(rest, "/api/v1/dnc/keys", &json!({"name": "dialer", "role": "compliance"})).await?.json()?;
+    let (key, key_file) = (created["secret"].as_str().context("a key")?, cluster.dir().join("sbc.key"));
     std::fs::write(&key_file, key)?;
     let router = &mut cluster.routers[0];
-    router.set_variable("DNC_AUTHENTICATION", "required");
-    router
-        .set_variable("DNC_SIP__PEERS", &format!("{{ sbc = {{ sources = ['127.0.0.1'], key_file = {key_file:?} }} }}"));
+    router.set_env("DNC_AUTHENTICATION", "required");
+    router.set_env("DNC_SIP__PEERS", &format!("{{ sbc = {{ sources = ['127.0.0.1'], key_file = {key_file:?} }} }}"));
     for name in ["DNC_INTEGRATIONS_LISTEN", "DNC_RESP_LISTEN", "DNC_SIP_LISTEN"] {
-        router.set_variable(name, "127.0.0.1:0");
+        router.set_env(name, "127.0.0.1:0");
     }
-    router.restart(READY_LIMIT).await?;
+    router.restart(READY_TIMEOUT).await?;
     let read = async |path: &str| http::send(rest, "GET", path, &[("x-api-key", key)], "").await;
     let status = read("/integrations/status").await?.json()?;
     let address = |name: &str| anyhow::Ok(status[name]["address"].as_str().context("an address")?.parse()?);
     let dialer = Dialer { http: address("http")?, resp: address("resp")?, sip: address("sip")?, key: key.into() };
 
     assert_eq!(read("/switch/check/2015550100").await?.status, 404, "not on the REST port");
-    assert_eq!(dialer.get("/api/v1/dnc/stats", &[]).await?.status, 404, "and no REST API on their own");
+    assert_eq!(dialer.get("/api/v1/dnc/stats", &[]).await?.status, 404, "no REST API on the integrations port");
     assert_eq!(dialer.check(numbers.clear[0]).await?, "302 CLEAR 200 C :0");
     assert_eq!(dialer.check(numbers.listed[0]).await?, "603 LISTED 403 D :1");
     assert_eq!(dialer.check(numbers.uncovered[0]).await?, "603 UNKNOWN 403 B :1");
-    let by_api = until(LIMIT, "the audit records", || async {
+    let by_api = until(TIMEOUT, "the audit records", || async {
         let (page, mut by_api) = (read("/api/v1/dnc/audit/records?kind=checks").await?.json()?, BTreeMap::new());
         let records = page["records"].as_array().with_context(|| page.to_string())?;
         records.iter().for_each(|record| *by_api.entry(record["api"].as_str().map(String::from)).or_insert(0) += 1);
@@ -100,7 +102,7 @@ async fn every_integration_is_audited_sees_opt_outs_and_blocks_when_the_nodes_ar
     let expected = ["authz", "dncscrub", "resp", "sip", "switch"].map(|api| (Some(api.to_owned()), 3));
     assert_eq!(by_api.await?, expected.into());
 
-    let [first, second, third] = [0, 1, 2].map(|at| numbers.own[0][at]);
+    let [first, second, third] = [0, 1, 2].map(|index| numbers.writable[0][index]);
     assert_eq!(dialer.redis(&format!("SADD dnc {first}")).await?, ":1");
     assert_eq!(dialer.redis(&format!("SADD dnc {first}")).await?, ":0");
     assert_eq!(dialer.get(&format!("/vicidial/opt-out?number={second}&status=DNC"), &[]).await?.text(), "ADDED");

@@ -1,5 +1,7 @@
-//! Backups made of a real cluster under writes, and restored into one of another size: whatever was acknowledged before
-//! the backup began is there, judged and told as before; what is damaged, half made or not wanted is refused.
+//! Backs up a cluster during writes, and restores it into a cluster of a different size.
+//!
+//! Everything acknowledged before the backup started must be restored, with the same verdicts and API responses. A
+//! corrupt or incomplete backup is rejected, as is a restore into a cluster that is not empty.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -13,43 +15,43 @@ use dnc_client::Client;
 use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::{Cause, Verdict};
 use dnc_proto::v1;
-use dnc_tests::cluster::{Cluster, Loopback, Place, Places, READY_LIMIT, Size, Victim};
-use dnc_tests::grpc::{Upload, into_registry, verdict};
-use dnc_tests::numbers::{self, Numbers, list_file, number};
+use dnc_tests::cluster::{Cluster, ClusterEnv, ClusterSize, Loopback, Placement, ProcessRef, READY_TIMEOUT};
+use dnc_tests::grpc::{Upload, import_header, verdict};
+use dnc_tests::numbers::{self, TestNumbers, list_file, number};
 use dnc_tests::process::Role;
 use dnc_tests::wait::until;
 use serde_json::Value;
 
-const SOURCE: Founding = Founding { nodes: 3, shards: 16 };
-const TARGET: Founding = Founding { nodes: 4, shards: 5 };
+const SOURCE: Topology = Topology { nodes: 3, shards: 16 };
+const TARGET: Topology = Topology { nodes: 4, shards: 5 };
 const TENANTS: [&str; 2] = ["default", "acme"];
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How large a cluster is founded.
+/// The node and shard counts that a cluster is bootstrapped with.
 #[derive(Clone, Copy)]
-struct Founding {
+struct Topology {
     nodes: usize,
     shards: u32,
 }
 
-/// What is true of a cluster, as plain sets.
+/// A model of the cluster's data, from which the expected verdicts are derived.
 #[derive(Clone, Default)]
-pub struct Truth {
-    /// On the federal list, or on the state's.
+pub struct VerdictModel {
+    /// Numbers on the federal or the state list.
     listed: BTreeSet<PhoneNumber>,
     covered: BTreeSet<PhoneNumber>,
-    /// By tenant.
+    /// Keyed by tenant, like the next 2 fields.
     suppressed: BTreeMap<&'static str, BTreeSet<PhoneNumber>>,
     exempt: BTreeMap<&'static str, BTreeSet<PhoneNumber>>,
-    ruled: BTreeMap<&'static str, BTreeSet<PhoneNumber>>,
-    /// Written while the backup was made: either is right.
-    open: BTreeSet<PhoneNumber>,
+    blocked_by_rule: BTreeMap<&'static str, BTreeSet<PhoneNumber>>,
+    /// Numbers that may have been suppressed during the backup, so either verdict is correct.
+    indeterminate: BTreeSet<PhoneNumber>,
 }
 
-/// Everything that a cluster tells of what it holds.
+/// A cluster's data as returned by its API.
 #[derive(Debug, PartialEq)]
-pub struct Told {
-    /// Entries that stand and those that were removed, by tenant and id.
+pub struct ClusterContents {
+    /// Active and removed suppressions, keyed by tenant and suppression ID.
     pub entries: BTreeMap<(&'static str, String), v1::Suppression>,
     exemptions: Vec<v1::Exemption>,
     registries: Vec<v1::Registry>,
@@ -57,36 +59,36 @@ pub struct Told {
     rules: Vec<v1::Rule>,
 }
 
-// === impl Founding ===
+// === impl Topology ===
 
-impl Founding {
+impl Topology {
     async fn start(mut self) -> Result<Cluster> {
-        Cluster::start_in(Size { meta: 1, nodes: self.nodes, routers: 1 }, &mut self).await
+        Cluster::start_in(ClusterSize { meta: 1, nodes: self.nodes, routers: 1 }, &mut self).await
     }
 }
 
-impl Places for Founding {
-    fn place(&mut self, process: Victim, data: &Path) -> Result<Place> {
-        let mut place = Loopback.place(process, data)?;
+impl ClusterEnv for Topology {
+    fn place(&mut self, process: ProcessRef, data_dir: &Path) -> Result<Placement> {
+        let mut placement = Loopback.place(process, data_dir)?;
         if process.role == Role::Meta {
             let settings = [("DNC_SHARDS", self.shards.to_string()), ("DNC_INITIAL_NODES", self.nodes.to_string())];
-            place.around.variables.extend(settings.map(|(name, value)| (name.to_owned(), value)));
+            placement.options.env_vars.extend(settings.map(|(name, value)| (name.to_owned(), value)));
         }
-        Ok(place)
+        Ok(placement)
     }
 }
 
-// === impl Truth ===
+// === impl VerdictModel ===
 
-impl Truth {
-    fn of(&self, tenant: &str, number: PhoneNumber) -> &'static str {
+impl VerdictModel {
+    fn expected_verdict(&self, tenant: &str, number: PhoneNumber) -> &'static str {
         let has = |sets: &BTreeMap<&'static str, BTreeSet<PhoneNumber>>| {
             sets.get(tenant).is_some_and(|numbers| numbers.contains(&number))
         };
-        let lifted = has(&self.exempt);
+        let is_exempt = has(&self.exempt);
         match () {
-            () if has(&self.suppressed) || has(&self.ruled) => "Listed",
-            () if self.listed.contains(&number) && !lifted => "Listed",
+            () if has(&self.suppressed) || has(&self.blocked_by_rule) => "Listed",
+            () if self.listed.contains(&number) && !is_exempt => "Listed",
             () if self.covered.contains(&number) => "Clear",
             () => "Unknown(NotCovered)",
         }
@@ -101,7 +103,7 @@ pub fn client(cluster: &Cluster, tenant: &str) -> Result<Client> {
     Ok(Client::new(cluster.router_urls())?.for_tenant(tenant)?)
 }
 
-pub fn addition(number: PhoneNumber) -> v1::AddSuppressionRequest {
+pub fn suppression_request(number: PhoneNumber) -> v1::AddSuppressionRequest {
     v1::AddSuppressionRequest {
         phone_number: number.to_string(),
         reason: "asked not to be called".into(),
@@ -110,34 +112,34 @@ pub fn addition(number: PhoneNumber) -> v1::AddSuppressionRequest {
     }
 }
 
-/// Gives a cluster a bit of everything.
-pub async fn fill(cluster: &Cluster, numbers: &Numbers) -> Result<Truth> {
-    let mut truth = Truth::default();
+/// Adds lists, a second tenant, suppressions, exemptions and rules to the cluster.
+pub async fn populate(cluster: &Cluster, numbers: &TestNumbers) -> Result<VerdictModel> {
+    let mut model = VerdictModel::default();
     cluster.import(&numbers.list_files()).await?;
-    // A second load, so that the active version is made from another one.
-    let more = number(301, 100);
-    cluster.import(&[list_file(numbers::today(), 301, &[more])]).await?;
+    // Import again, so that the active version has a parent.
+    let extra = number(301, 100);
+    cluster.import(&[list_file(numbers::today(), 301, &[extra])]).await?;
     let router = cluster.router(0).await?;
     router.create_registry("tx", "state").await?;
-    let state = number(212, 140);
-    let file = Upload::from(list_file(numbers::today(), 212, &[state]));
-    router.import(into_registry("tx"), &[file]).await?;
-    truth.listed.extend(numbers.listed.iter().copied().chain([more, state]));
-    let covered = numbers.listed.iter().chain(&numbers.clear).chain(numbers.own.iter().flatten());
-    truth.covered.extend(covered.copied().chain((100..200).map(|line| number(301, line))));
+    let state_listed = number(212, 140);
+    let file = Upload::from(list_file(numbers::today(), 212, &[state_listed]));
+    router.import(import_header("tx"), &[file]).await?;
+    model.listed.extend(numbers.listed.iter().copied().chain([extra, state_listed]));
+    let covered = numbers.listed.iter().chain(&numbers.clear).chain(numbers.writable.iter().flatten());
+    model.covered.extend(covered.copied().chain((100..200).map(|line| number(301, line))));
 
     let everything = Some(v1::Holds { everything: true, registries: Vec::new() });
     let default = client(cluster, "default")?;
     default.create_tenant(v1::CreateTenantRequest { name: "acme".into(), holds: everything, requires: None }).await?;
     for tenant in TENANTS {
         let client = client(cluster, tenant)?;
-        // Of every tenant some that stand, some with all that can be said, some removed, some that end.
-        let own = &numbers.own[usize::from(tenant == "acme")];
-        for number in &own[..40] {
-            client.add_suppression(addition(*number)).await?;
-            truth.suppress(tenant, *number);
+        // Each tenant gets plain suppressions, one with optional fields and an expiry, and some removed ones.
+        let tenant_numbers = &numbers.writable[usize::from(tenant == "acme")];
+        for number in &tenant_numbers[..40] {
+            client.add_suppression(suppression_request(*number)).await?;
+            model.suppress(tenant, *number);
         }
-        let rich = v1::AddSuppressionRequest {
+        let detailed = v1::AddSuppressionRequest {
             origin: "company".into(),
             source: "web form, \"quoted\"".into(),
             consumer_name: "Zoë".into(),
@@ -145,12 +147,12 @@ pub async fn fill(cluster: &Cluster, numbers: &Numbers) -> Result<Truth> {
             scope: "tenant".into(),
             expires_in: Some(86_400 * 365),
             metadata: [("ticket".to_owned(), "5, 6".to_owned())].into(),
-            ..addition(own[40])
+            ..suppression_request(tenant_numbers[40])
         };
-        client.add_suppression(rich).await?;
-        truth.suppress(tenant, own[40]);
-        for number in &own[41..51] {
-            client.add_suppression(addition(*number)).await?;
+        client.add_suppression(detailed).await?;
+        model.suppress(tenant, tenant_numbers[40]);
+        for number in &tenant_numbers[41..51] {
+            client.add_suppression(suppression_request(*number)).await?;
             let removal = v1::RemoveSuppressionRequest {
                 phone_number: number.to_string(),
                 reason: "entered by mistake".into(),
@@ -167,11 +169,11 @@ pub async fn fill(cluster: &Cluster, numbers: &Numbers) -> Result<Truth> {
             granted_by: "tests".into(),
             ..v1::GrantExemptionRequest::default()
         };
-        let [lifted, revoked] = exempted(tenant, numbers);
-        for number in [lifted, revoked] {
+        let [active, revoked] = exemption_numbers(tenant, numbers);
+        for number in [active, revoked] {
             client.grant_exemption(grant(number)).await?;
         }
-        truth.exempt.entry(tenant).or_default().insert(lifted);
+        model.exempt.entry(tenant).or_default().insert(active);
         let revocation = v1::RevokeExemptionRequest {
             phone_number: revoked.to_string(),
             reason: "taken back".into(),
@@ -189,44 +191,44 @@ pub async fn fill(cluster: &Cluster, numbers: &Numbers) -> Result<Truth> {
     default.add_rule(rule("area_code", "213", true)).await?;
     client(cluster, "acme")?.add_rule(rule("prefix", "214555", false)).await?;
     let in_area =
-        |area: u16| truth.covered.iter().copied().filter(move |n| n.to_u64() / 10_000_000 == 1_000 + u64::from(area));
-    let (all, own): (BTreeSet<_>, BTreeSet<_>) = (in_area(213).collect(), in_area(214).collect());
-    truth.ruled.insert("default", all.clone());
-    truth.ruled.insert("acme", &all | &own);
-    Ok(truth)
+        |area: u16| model.covered.iter().copied().filter(move |n| n.to_u64() / 10_000_000 == 1_000 + u64::from(area));
+    let (global_blocked, tenant_numbers): (BTreeSet<_>, BTreeSet<_>) = (in_area(213).collect(), in_area(214).collect());
+    model.blocked_by_rule.insert("default", global_blocked.clone());
+    model.blocked_by_rule.insert("acme", &global_blocked | &tenant_numbers);
+    Ok(model)
 }
 
-/// A number of the federal list that a tenant may call, and one that it might.
-fn exempted(tenant: &str, numbers: &Numbers) -> [PhoneNumber; 2] {
+/// Returns 2 federally listed numbers: the tenant's exemption is active for the first and revoked for the second.
+fn exemption_numbers(tenant: &str, numbers: &TestNumbers) -> [PhoneNumber; 2] {
     let from = if tenant == "acme" { 20 } else { 30 };
     [numbers.listed[from], numbers.listed[from + 1]]
 }
 
-/// Every number of the tests, asked for by each tenant and held against the truth.
-pub async fn judge(cluster: &Cluster, truth: &Truth, numbers: &Numbers) -> Result<()> {
-    let own = numbers.own.iter().flatten();
+/// Checks every test number as each tenant, and compares the verdicts with `model`.
+pub async fn verify_verdicts(cluster: &Cluster, model: &VerdictModel, numbers: &TestNumbers) -> Result<()> {
+    let writable = numbers.writable.iter().flatten();
     let all: BTreeSet<PhoneNumber> =
-        truth.listed.iter().chain(&truth.covered).chain(&numbers.uncovered).chain(own).copied().collect();
-    let all: Vec<PhoneNumber> = all.into_iter().filter(|number| !truth.open.contains(number)).collect();
+        model.listed.iter().chain(&model.covered).chain(&numbers.uncovered).chain(writable).copied().collect();
+    let all: Vec<PhoneNumber> = all.into_iter().filter(|number| !model.indeterminate.contains(number)).collect();
     for tenant in TENANTS {
         let client = client(cluster, tenant)?;
-        for some in all.chunks(1_000) {
+        for chunk in all.chunks(1_000) {
             let items =
-                some.iter().map(|number| v1::BulkItem { phone_number: number.to_string(), ..Default::default() });
+                chunk.iter().map(|number| v1::BulkItem { phone_number: number.to_string(), ..Default::default() });
             let request = v1::BulkCheckRequest { items: items.collect(), ..Default::default() };
-            let answer = client.bulk_check(request).await?;
-            ensure!(answer.results.len() == some.len());
-            for (number, result) in some.iter().zip(&answer.results) {
-                let (found, expected) = (format!("{:?}", verdict(result)?), truth.of(tenant, *number));
-                ensure!(found == expected, "{tenant}, {number}: {found}, and should be {expected}");
+            let response = client.bulk_check(request).await?;
+            ensure!(response.results.len() == chunk.len());
+            for (number, result) in chunk.iter().zip(&response.results) {
+                let (actual, expected) = (format!("{:?}", verdict(result)?), model.expected_verdict(tenant, *number));
+                ensure!(actual == expected, "{tenant}, {number}: got {actual}, expected {expected}");
             }
         }
     }
     Ok(())
 }
 
-/// Everything that a cluster tells of what it holds.
-pub async fn told(cluster: &Cluster, numbers: &Numbers) -> Result<Told> {
+/// Reads the cluster's data through the API, for comparison before and after a restore.
+pub async fn read_contents(cluster: &Cluster, numbers: &TestNumbers) -> Result<ClusterContents> {
     let mut entries = BTreeMap::new();
     let mut exemptions = Vec::new();
     let mut rules = Vec::new();
@@ -244,7 +246,7 @@ pub async fn told(cluster: &Cluster, numbers: &Numbers) -> Result<Told> {
                 }
             }
         }
-        for number in exempted(tenant, numbers) {
+        for number in exemption_numbers(tenant, numbers) {
             let request = v1::ListExemptionsRequest { phone_number: number.to_string() };
             exemptions.extend(client.list_exemptions(request).await?.exemptions);
         }
@@ -253,40 +255,40 @@ pub async fn told(cluster: &Cluster, numbers: &Numbers) -> Result<Told> {
     let client = client(cluster, "default")?;
     let mut registries = client.list_registries().await?.registries;
     for registry in &mut registries {
-        // Only the active version is restored, and it is made from no other.
+        // Only the active version is restored, and it has no parent afterward.
         registry.versions.retain(|version| version.active);
         registry.versions.iter_mut().for_each(|version| version.parent = 0);
     }
-    Ok(Told { entries, exemptions, registries, tenants: client.list_tenants().await?.tenants, rules })
+    Ok(ClusterContents { entries, exemptions, registries, tenants: client.list_tenants().await?.tenants, rules })
 }
 
-/// What one writer had acknowledged, in the order in which it was.
-type Acknowledged = Arc<Mutex<Vec<PhoneNumber>>>;
+/// The numbers that one writer has suppressed, in order of acknowledgment.
+type AckLog = Arc<Mutex<Vec<PhoneNumber>>>;
 
-/// Suppresses one number after the other until told to stop.
-fn write_on(
+/// Spawns a task that suppresses `numbers` one at a time until `stop` is set.
+fn spawn_writer(
     client: Client,
     numbers: Vec<PhoneNumber>,
     stop: Arc<AtomicBool>,
-) -> (Acknowledged, tokio::task::JoinHandle<Result<()>>) {
-    let done: Acknowledged = Arc::default();
-    let log = done.clone();
-    let writing = tokio::spawn(async move {
-        // Again and again the same ones if need be: each has room for 64 entries.
+) -> (AckLog, tokio::task::JoinHandle<Result<()>>) {
+    let acknowledged: AckLog = Arc::default();
+    let log = acknowledged.clone();
+    let task = tokio::spawn(async move {
+        // Reuse the numbers if necessary. Each can have up to 64 entries.
         for number in numbers.iter().cycle().take(numbers.len() * 50) {
             if stop.load(Ordering::Relaxed) {
                 return Ok(());
             }
-            client.add_suppression(addition(*number)).await?;
-            log.lock().expect("nobody panics while holding it").push(*number);
+            client.add_suppression(suppression_request(*number)).await?;
+            log.lock().expect("the lock should not be poisoned").push(*number);
         }
         bail!("the numbers ran out before the backup was done")
     });
-    (done, writing)
+    (acknowledged, task)
 }
 
-/// `dnc backup ...`, as an operator types it.
-pub fn dnc(cluster: &Cluster, arguments: &[&str]) -> Command {
+/// Builds a `dnc backup` command with JSON output.
+pub fn backup_command(cluster: &Cluster, arguments: &[&str]) -> Command {
     let mut command = Command::new(cluster.binary());
     command.arg("backup").args(arguments).args(["--output", "json", "--router"]).arg(cluster.router_urls().join(","));
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -294,34 +296,34 @@ pub fn dnc(cluster: &Cluster, arguments: &[&str]) -> Command {
 }
 
 pub async fn run(mut command: Command) -> Result<Output> {
-    let running = tokio::task::spawn_blocking(move || command.output());
-    Ok(tokio::time::timeout(Duration::from_secs(120), running).await.context("the command hangs")???)
+    let task = tokio::task::spawn_blocking(move || command.output());
+    Ok(tokio::time::timeout(Duration::from_secs(120), task).await.context("the command timed out")???)
 }
 
-pub async fn succeed(command: Command) -> Result<Value> {
+pub async fn expect_success(command: Command) -> Result<Value> {
     let output = run(command).await?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     Ok(serde_json::from_slice(&output.stdout)?)
 }
 
-/// Runs what must be refused; what it says.
-pub async fn refused(command: Command) -> Result<String> {
+/// Runs a command that must fail, and returns its stderr.
+pub async fn expect_failure(command: Command) -> Result<String> {
     let output = run(command).await?;
-    ensure!(!output.status.success(), "it was done: {}", String::from_utf8_lossy(&output.stdout));
+    ensure!(!output.status.success(), "the command should have failed: {}", String::from_utf8_lossy(&output.stdout));
     Ok(String::from_utf8_lossy(&output.stderr).into_owned())
 }
 
-fn url(folder: &Path) -> String {
-    format!("file://{}", folder.display())
+fn file_url(dir: &Path) -> String {
+    format!("file://{}", dir.display())
 }
 
-fn text(value: &Value) -> Result<String> {
-    Ok(value.as_str().context("a text")?.to_owned())
+fn json_string(value: &Value) -> Result<String> {
+    Ok(value.as_str().context("expected a string")?.to_owned())
 }
 
-/// A copy of a place with one bit of one file flipped.
-fn damaged(place: &Path, name: &str, file: &str, copy: &Path) -> Result<PathBuf> {
-    let (from, to) = (place.join(name), copy.join(name));
+/// Copies the backup `name` into the directory `copy` and flips 1 bit of `file`. Returns `copy`.
+fn corrupt_copy(backup_dir: &Path, name: &str, file: &str, copy: &Path) -> Result<PathBuf> {
+    let (from, to) = (backup_dir.join(name), copy.join(name));
     std::fs::create_dir_all(&to)?;
     for entry in std::fs::read_dir(&from)? {
         let entry = entry?;
@@ -336,148 +338,154 @@ fn damaged(place: &Path, name: &str, file: &str, copy: &Path) -> Result<PathBuf>
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_backup_made_under_writes_restores_into_a_cluster_of_another_size() -> Result<()> {
-    let place = tempfile::tempdir()?;
-    let at = url(place.path());
+async fn backup_during_writes_restores_into_cluster_of_different_size() -> Result<()> {
+    let backup_dir = tempfile::tempdir()?;
+    let location = file_url(backup_dir.path());
     let source = SOURCE.start().await?;
-    let numbers = Numbers::for_clients(3);
-    let mut truth = fill(&source, &numbers).await?;
-    judge(&source, &truth, &numbers).await?;
-    let before = told(&source, &numbers).await?;
+    let numbers = TestNumbers::for_clients(3);
+    let mut model = populate(&source, &numbers).await?;
+    verify_verdicts(&source, &model, &numbers).await?;
+    let before = read_contents(&source, &numbers).await?;
 
-    // Two writers are at it: what they have acknowledged when the backup begins must be in it.
+    // Run 2 concurrent writers. The backup must contain every write acknowledged before it starts.
     let stop = Arc::new(AtomicBool::new(false));
-    let pools = [numbers.own[0][60..].to_vec(), numbers.own[1][60..].to_vec()];
+    let pools = [numbers.writable[0][60..].to_vec(), numbers.writable[1][60..].to_vec()];
     let writers: Vec<_> = TENANTS
         .into_iter()
         .zip(pools)
-        .map(|(tenant, pool)| Ok((tenant, pool.clone(), write_on(client(&source, tenant)?, pool, stop.clone()))))
+        .map(|(tenant, pool)| Ok((tenant, pool.clone(), spawn_writer(client(&source, tenant)?, pool, stop.clone()))))
         .collect::<Result<_>>()?;
-    let acknowledged = |log: &Acknowledged| log.lock().expect("nobody panics while holding it").clone();
-    until(LIMIT, "both writers to write", || async {
+    let acknowledged = |log: &AckLog| log.lock().expect("the lock should not be poisoned").clone();
+    until(TIMEOUT, "both writers to write", || async {
         Ok(writers.iter().all(|(_, _, (log, _))| acknowledged(log).len() > 20).then_some(()))
     })
     .await?;
     for (tenant, pool, (log, _)) in &writers {
-        let sure = acknowledged(log);
-        sure.iter().for_each(|number| truth.suppress(tenant, *number));
-        truth.open.extend(pool.iter().filter(|number| !sure.contains(number)));
+        let acked = acknowledged(log);
+        acked.iter().for_each(|number| model.suppress(tenant, *number));
+        model.indeterminate.extend(pool.iter().filter(|number| !acked.contains(number)));
     }
-    let made = succeed(dnc(&source, &["create", &at])).await?;
+    let created = expect_success(backup_command(&source, &["create", &location])).await?;
     stop.store(true, Ordering::Relaxed);
-    for (_, _, (_, writing)) in writers {
-        writing.await??;
+    for (_, _, (_, task)) in writers {
+        task.await??;
     }
-    let name = text(&made["backup"]["name"])?;
-    let listed = succeed(dnc(&source, &["list", &at])).await?;
+    let name = json_string(&created["backup"]["name"])?;
+    let listed = expect_success(backup_command(&source, &["list", &location])).await?;
     ensure!(listed["backups"][0]["name"] == *name && listed["backups"][0]["state"] == "complete", "{listed}");
-    succeed(dnc(&source, &["verify", &at, &name])).await?;
-    let full = refused(dnc(&source, &["restore", &at, &name])).await?;
-    ensure!(full.contains("not empty"), "{full}");
+    expect_success(backup_command(&source, &["verify", &location, &name])).await?;
+    let not_empty = expect_failure(backup_command(&source, &["restore", &location, &name])).await?;
+    ensure!(not_empty.contains("not empty"), "{not_empty}");
     source.passed()?;
 
     let mut target = TARGET.start().await?;
-    // A damaged backup is refused by the name of the file, before anything is changed.
+    // A corrupt backup is rejected before anything changes, and the error names the file.
     for file in ["suppressions.jsonl", "catalog.json", "manifest.json"] {
-        let elsewhere = tempfile::tempdir()?;
-        let bad = url(&damaged(place.path(), &name, file, elsewhere.path())?);
-        for act in ["verify", "restore"] {
-            let why = refused(dnc(&target, &[act, &bad, &name])).await?;
-            ensure!(why.contains(file) && why.contains("corrupt"), "{act}: {why}");
+        let copy_dir = tempfile::tempdir()?;
+        let corrupt = file_url(&corrupt_copy(backup_dir.path(), &name, file, copy_dir.path())?);
+        for subcommand in ["verify", "restore"] {
+            let stderr = expect_failure(backup_command(&target, &[subcommand, &corrupt, &name])).await?;
+            ensure!(stderr.contains(file) && stderr.contains("corrupt"), "{subcommand}: {stderr}");
         }
     }
-    ensure!(client(&target, "default")?.list_registries().await?.registries.len() == 2, "nothing was changed");
+    ensure!(client(&target, "default")?.list_registries().await?.registries.len() == 2, "nothing should have changed");
 
-    // A restore whose router is killed is run again.
-    let mut first = dnc(&target, &["restore", &at, &name]).spawn()?;
-    until(LIMIT, "the restore to begin", || async {
+    // A restore can be retried after its router is killed.
+    let mut first_attempt = backup_command(&target, &["restore", &location, &name]).spawn()?;
+    until(TIMEOUT, "the restore to start", || async {
         let registries = client(&target, "default")?.list_registries().await?.registries;
         Ok((registries.len() != 2).then_some(()))
     })
     .await?;
     target.routers[0].kill9()?;
-    first.wait()?;
-    target.routers[0].restart(READY_LIMIT).await?;
-    let done = succeed(dnc(&target, &["restore", &at, &name])).await?;
-    ensure!(done["restored_at_revision"].as_u64().is_some_and(|revision| revision > 0), "{done}");
-    ensure!(done["unconfirmed"] == true, "{done}");
+    first_attempt.wait()?;
+    target.routers[0].restart(READY_TIMEOUT).await?;
+    let restored = expect_success(backup_command(&target, &["restore", &location, &name])).await?;
+    ensure!(restored["restored_at_revision"].as_u64().is_some_and(|revision| revision > 0), "{restored}");
+    ensure!(restored["unconfirmed"] == true, "{restored}");
 
-    // What came after the backup may be missing: nothing is clear until somebody says that it is there again.
+    // Writes made after the backup may be missing, so nothing is CLEAR until an operator confirms the restore.
     let router = target.router(0).await?;
     let (clear, listed) = (router.check(numbers.clear[0]).await?, router.check(numbers.listed[0]).await?);
     ensure!((clear, listed) == (Verdict::Unknown(Cause::Restored), Verdict::Listed), "{clear:?}, {listed:?}");
-    succeed(dnc(&target, &["confirm"])).await?;
-    judge(&target, &truth, &numbers).await?;
-    let mut after = told(&target, &numbers).await?;
-    // What was written meanwhile came on top.
+    expect_success(backup_command(&target, &["confirm"])).await?;
+    verify_verdicts(&target, &model, &numbers).await?;
+    let mut after = read_contents(&target, &numbers).await?;
+    // Ignore the entries that the concurrent writers added.
     after.entries.retain(|id, _| before.entries.contains_key(id));
     for (id, entry) in &before.entries {
         ensure!(after.entries.get(id) == Some(entry), "{entry:?} became {:?}", after.entries.get(id));
     }
     ensure!(after == before, "{after:?}\nwas\n{before:?}");
 
-    // It survives its processes, and goes on: ids are new, writes are taken, lists are loaded.
+    // The restored cluster survives a restart, accepts writes and imports, and does not reuse version IDs.
     target.kill_all()?;
-    target.run_all().await?;
-    judge(&target, &truth, &numbers).await?;
-    let again = succeed(dnc(&target, &["restore", &at, &name])).await?;
-    ensure!(again["restored_at_revision"].as_u64().is_some_and(|revision| revision > 0), "{again}");
-    let fresh = numbers.own[2][0];
-    client(&target, "acme")?.add_suppression(addition(fresh)).await?;
-    truth.suppress("acme", fresh);
-    let loaded = target.import(&[list_file(numbers::today(), 301, &[number(301, 101)])]).await?;
-    truth.listed.remove(&number(301, 100));
-    truth.listed.insert(number(301, 101));
-    let old = before.registries.iter().map(|registry| registry.active_version).max();
-    ensure!(Some(loaded.version) > old, "version {} was given before", loaded.version);
-    judge(&target, &truth, &numbers).await?;
+    target.start_all().await?;
+    verify_verdicts(&target, &model, &numbers).await?;
+    let retried = expect_success(backup_command(&target, &["restore", &location, &name])).await?;
+    ensure!(retried["restored_at_revision"].as_u64().is_some_and(|revision| revision > 0), "{retried}");
+    let fresh = numbers.writable[2][0];
+    client(&target, "acme")?.add_suppression(suppression_request(fresh)).await?;
+    model.suppress("acme", fresh);
+    let imported = target.import(&[list_file(numbers::today(), 301, &[number(301, 101)])]).await?;
+    model.listed.remove(&number(301, 100));
+    model.listed.insert(number(301, 101));
+    let old_version = before.registries.iter().map(|registry| registry.active_version).max();
+    ensure!(Some(imported.version) > old_version, "version {} was reused", imported.version);
+    verify_verdicts(&target, &model, &numbers).await?;
     target.passed()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_interrupted_backup_is_none() -> Result<()> {
-    let place = tempfile::tempdir()?;
-    let at = url(place.path());
+async fn interrupted_backup_is_incomplete_and_cannot_be_restored() -> Result<()> {
+    let backup_dir = tempfile::tempdir()?;
+    let location = file_url(backup_dir.path());
     let cluster = SOURCE.start().await?;
-    let missing = refused(dnc(&cluster, &["create", &url(&place.path().join("not-mounted"))])).await?;
+    let missing =
+        expect_failure(backup_command(&cluster, &["create", &file_url(&backup_dir.path().join("not-mounted"))]))
+            .await?;
     ensure!(missing.contains("the directory does not exist"), "{missing}");
-    // The catalog can be read, and no shard answers: it has begun, and does not go on.
+    // With the nodes paused, the backup can read the catalog but no shard, so it starts and then stalls.
     for node in &cluster.nodes {
         node.pause()?;
     }
-    let mut making = dnc(&cluster, &["create", &at]).spawn()?;
+    let mut child = backup_command(&cluster, &["create", &location]).spawn()?;
     let listed = async || -> Result<Value> {
-        let listed = succeed(dnc(&cluster, &["list", &at])).await?;
+        let listed = expect_success(backup_command(&cluster, &["list", &location])).await?;
         Ok(listed["backups"].clone())
     };
-    let found = until(LIMIT, "the backup to begin", || async {
+    let interrupted = until(TIMEOUT, "the backup to start", || async {
         let backups = listed().await?;
         Ok(backups[0]["name"].as_str().map(str::to_owned))
     })
     .await?;
-    making.kill()?;
-    making.wait()?;
+    child.kill()?;
+    child.wait()?;
     for node in &cluster.nodes {
         node.resume()?;
     }
-    // The router has given it up when it takes another one.
-    let made =
-        until(LIMIT, "the next backup", || async { Ok(Some(succeed(dnc(&cluster, &["create", &at])).await?)) }).await?;
-    let whole = text(&made["backup"]["name"])?;
+    // Once the router accepts another backup, it has aborted the first.
+    let created = until(TIMEOUT, "the next backup", || async {
+        Ok(Some(expect_success(backup_command(&cluster, &["create", &location])).await?))
+    })
+    .await?;
+    let complete = json_string(&created["backup"]["name"])?;
     let states: BTreeMap<String, String> = listed()
         .await?
         .as_array()
         .context("a list")?
         .iter()
-        .map(|backup| Ok((text(&backup["name"])?, text(&backup["state"])?)))
+        .map(|backup| Ok((json_string(&backup["name"])?, json_string(&backup["state"])?)))
         .collect::<Result<_>>()?;
-    let expected = [(found.clone(), "incomplete"), (whole, "complete")].map(|(name, state)| (name, state.to_owned()));
+    let expected =
+        [(interrupted.clone(), "incomplete"), (complete, "complete")].map(|(name, state)| (name, state.to_owned()));
     ensure!(states == BTreeMap::from(expected), "{states:?}");
-    for act in ["verify", "restore"] {
-        let why = refused(dnc(&cluster, &[act, &at, &found])).await?;
-        ensure!(why.contains("is incomplete"), "{act}: {why}");
-        let why = refused(dnc(&cluster, &[act, &at, "20260101T000000Z-00000000"])).await?;
-        ensure!(why.contains("was not found"), "{act}: {why}");
+    for subcommand in ["verify", "restore"] {
+        let stderr = expect_failure(backup_command(&cluster, &[subcommand, &location, &interrupted])).await?;
+        ensure!(stderr.contains("is incomplete"), "{subcommand}: {stderr}");
+        let stderr =
+            expect_failure(backup_command(&cluster, &[subcommand, &location, "20260101T000000Z-00000000"])).await?;
+        ensure!(stderr.contains("was not found"), "{subcommand}: {stderr}");
     }
     cluster.passed()
 }

@@ -1,20 +1,21 @@
 //! A dialer's call log is imported after the lists, opt-outs and consents of its calls have changed.
 
 use anyhow::{Result, ensure};
-use dnc_tests::cluster::{ARCHIVE, Audited, Cluster, Loopback, READY_LIMIT, Size};
-use dnc_tests::numbers::{Numbers, list_file, today};
+use dnc_tests::cluster::{ARCHIVE_DIR, Cluster, ClusterSize, Loopback, READY_TIMEOUT, WithAuditLog};
+use dnc_tests::numbers::{TestNumbers, list_file, today};
 use tokio::process::Command;
 
-use crate::audit::says;
+use crate::audit::expect_cli;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_call_is_judged_by_its_own_time_and_its_evidence_verifies_offline() -> Result<()> {
-    let mut cluster = Cluster::start_in(Size { meta: 1, nodes: 3, routers: 1 }, &mut Audited(Loopback, 1)).await?;
-    let numbers = Numbers::for_clients(1);
+async fn calls_are_evaluated_as_of_call_time_and_evidence_verifies_offline() -> Result<()> {
+    let mut cluster =
+        Cluster::start_in(ClusterSize { meta: 1, nodes: 3, routers: 1 }, &mut WithAuditLog(Loopback, 1)).await?;
+    let numbers = TestNumbers::for_clients(1);
     cluster.import(&numbers.list_files()).await?;
     let (revoked, consenting, [removed, listed_later]) =
-        (numbers.listed[0], numbers.listed[1], [0, 1].map(|at| numbers.clear[at]));
-    let run = async |line: String| says(&cluster, &line, 0, &[]).await;
+        (numbers.listed[0], numbers.listed[1], [0, 1].map(|index| numbers.clear[index]));
+    let run = async |line: String| expect_cli(&cluster, &line, 0, &[]).await;
     for number in [revoked, consenting] {
         run(format!("exempt grant {number} --basis consent --since {} --granted-by web", today())).await?;
     }
@@ -25,21 +26,21 @@ async fn each_call_is_judged_by_its_own_time_and_its_evidence_verifies_offline()
     let rows = [revoked, consenting, removed, listed_later]
         .map(|number| format!("{number},{now:.3},61\n", now = now.datetime()));
     let log = format!("destination,start_time,duration\n{}anonymous,{},0\n", rows.concat(), now.datetime());
-    std::fs::write(cluster.folder().join("cdr.csv"), log)?;
+    std::fs::write(cluster.dir().join("cdr.csv"), log)?;
 
     run(format!("exempt revoke {consenting} --reason asked")).await?;
     run(format!("suppress remove {removed} --reason mistake")).await?;
     let area_code = (listed_later.to_u64() / 10_000_000 % 1_000) as u16;
-    let of_area = numbers.listed.iter().filter(|number| number.block().area() == listed_later.block().area());
+    let same_area = numbers.listed.iter().filter(|number| number.block().area() == listed_later.block().area());
     cluster
-        .import(&[list_file(today(), area_code, &of_area.copied().chain([listed_later]).collect::<Vec<_>>())])
+        .import(&[list_file(today(), area_code, &same_area.copied().chain([listed_later]).collect::<Vec<_>>())])
         .await?;
     for node in &mut cluster.nodes {
-        node.restart(READY_LIMIT).await?;
+        node.restart(READY_TIMEOUT).await?;
     }
-    says(&cluster, &format!("check {listed_later}"), 1, &["LISTED"]).await?;
+    expect_cli(&cluster, &format!("check {listed_later}"), 1, &["LISTED"]).await?;
     for _ in 0..2 {
-        says(
+        expect_cli(
             &cluster,
             "calls import cdr.csv --time-zone America/Chicago --rejects bad.csv",
             1,
@@ -47,30 +48,30 @@ async fn each_call_is_judged_by_its_own_time_and_its_evidence_verifies_offline()
         )
         .await?;
     }
-    ensure!(std::fs::read_to_string(cluster.folder().join("bad.csv"))?.contains("anonymous"));
+    ensure!(std::fs::read_to_string(cluster.dir().join("bad.csv"))?.contains("anonymous"));
     let violations =
-        says(&cluster, "calls violations -", 0, &[&format!("{revoked},listed"), &format!("{removed},opted_out")])
+        expect_cli(&cluster, "calls violations -", 0, &[&format!("{revoked},listed"), &format!("{removed},opted_out")])
             .await?;
     ensure!(violations.lines().filter(|line| line.contains(",+1")).count() == 2, "{violations}");
 
-    says(&cluster, "audit index", 0, &[]).await?;
-    says(&cluster, &format!("audit evidence {revoked} --time-zone America/New_York --strict"), 0, &[]).await?;
-    says(&cluster, &format!("audit erase {consenting}"), 0, &[]).await?;
-    says(&cluster, "report", 0, &["erased"]).await?;
-    says(&cluster, "report --strict", 2, &["--strict"]).await?;
+    expect_cli(&cluster, "audit index", 0, &[]).await?;
+    expect_cli(&cluster, &format!("audit evidence {revoked} --time-zone America/New_York --strict"), 0, &[]).await?;
+    expect_cli(&cluster, &format!("audit erase {consenting}"), 0, &[]).await?;
+    expect_cli(&cluster, "report", 0, &["erased"]).await?;
+    expect_cli(&cluster, "report --strict", 2, &["--strict"]).await?;
     cluster.kill_all()?;
 
     let name = format!("evidence-{}", revoked.to_u64());
-    let page = std::fs::read_to_string(cluster.folder().join(format!("{name}.html")))?;
+    let page = std::fs::read_to_string(cluster.dir().join(format!("{name}.html")))?;
     ensure!(page.contains("America/New_York") && page.contains("revoked"), "{page}");
-    let verify = format!("audit verify {name}.proof.json --public-key {ARCHIVE}/public-key");
-    says(&cluster, &verify, 0, &["valid", "exemption_ended", "CLEAR"]).await?;
+    let verify = format!("audit verify {name}.proof.json --public-key {ARCHIVE_DIR}/public-key");
+    expect_cli(&cluster, &verify, 0, &["valid", "exemption_ended", "CLEAR"]).await?;
     let (script, key) = (
         concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/verify_proof.py"),
-        cluster.folder().join(ARCHIVE).join("public-key"),
+        cluster.dir().join(ARCHIVE_DIR).join("public-key"),
     );
-    let proofs = cluster.folder().join(format!("{name}.proof.json"));
-    let done = Command::new("python3").arg(script).arg(proofs).arg(std::fs::read_to_string(key)?).output().await?;
-    ensure!(done.status.success() && String::from_utf8(done.stdout)?.lines().count() == 4);
+    let proofs = cluster.dir().join(format!("{name}.proof.json"));
+    let output = Command::new("python3").arg(script).arg(proofs).arg(std::fs::read_to_string(key)?).output().await?;
+    ensure!(output.status.success() && String::from_utf8(output.stdout)?.lines().count() == 4);
     cluster.passed()
 }

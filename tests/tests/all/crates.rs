@@ -36,11 +36,11 @@ fn shipped_packages() -> Result<String> {
 /// The directories of the workspace crates that are linked into the binary.
 fn shipped_directories() -> Result<BTreeSet<PathBuf>> {
     let directory = Regex::new(r" \((/.*)\)\|")?;
-    Ok(directory.captures_iter(&shipped_packages()?).map(|found| PathBuf::from(&found[1])).collect())
+    Ok(directory.captures_iter(&shipped_packages()?).map(|captures| PathBuf::from(&captures[1])).collect())
 }
 
 /// The Rust code under a directory, without test modules and comment lines.
-fn code(directory: &Path) -> Result<String> {
+fn read_code(directory: &Path) -> Result<String> {
     let mut all = String::new();
     for entry in fs::read_dir(directory)? {
         let path = entry?.path();
@@ -48,7 +48,7 @@ fn code(directory: &Path) -> Result<String> {
             continue;
         }
         if path.is_dir() {
-            all += &code(&path)?;
+            all += &read_code(&path)?;
         } else if path.extension().is_some_and(|extension| extension == "rs") {
             all += &without_tests(&fs::read_to_string(&path)?);
         }
@@ -70,7 +70,8 @@ fn is_used(crates: &BTreeSet<PathBuf>, name: &str, table: &str, subdirectory: &s
     for directory in crates {
         let manifest = Figment::from(Toml::file_exact(directory.join("Cargo.toml")));
         let sources = directory.join(subdirectory);
-        if manifest.contains(&format!("{table}.{name}")) && sources.is_dir() && refers_to(&code(&sources)?, name)? {
+        if manifest.contains(&format!("{table}.{name}")) && sources.is_dir() && refers_to(&read_code(&sources)?, name)?
+        {
             return Ok(true);
         }
     }

@@ -10,16 +10,16 @@ use dnc_proto::json::CheckAnswer;
 use dnc_proto::v1::check_service_client::CheckServiceClient;
 use dnc_proto::v1::gate_service_client::GateServiceClient;
 use dnc_proto::{TENANT_KEY, v1};
-use dnc_tests::cluster::{Audited, Cluster, Loopback, READY_LIMIT, Size};
+use dnc_tests::cluster::{Cluster, ClusterSize, Loopback, READY_TIMEOUT, WithAuditLog};
 use dnc_tests::http;
-use dnc_tests::numbers::{Numbers, list_file, number, today};
+use dnc_tests::numbers::{TestNumbers, list_file, number, today};
 use dnc_tests::wait::until;
 use serde_json::{Value, json};
 use tonic::{Code, Request, Status};
 
 use crate::clocks::ShiftedClock;
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Api {
@@ -34,7 +34,7 @@ enum Api {
     Gate,
 }
 
-/// Each API with its router. Router 0 uses the shortcut, and router 1 does not.
+/// Each API with the index of its router. Router 0 uses the HTTP/2 fast path (`DNC_SHORTCUT`), and router 1 does not.
 const APIS: [(Api, usize); 12] = [
     (Api::RestGet, 0),
     (Api::RestPost, 0),
@@ -61,12 +61,12 @@ struct Call<'a> {
 /// The verdict and its cause, or the HTTP status of the rejection.
 type Outcome = Result<String, u16>;
 
-fn verdict(answer: &Value) -> String {
-    let verdict = answer["verdict"].as_str().unwrap_or("none");
-    answer["unknown_cause"].as_str().map_or(verdict.into(), |cause| format!("{verdict} ({cause})"))
+fn verdict(response: &Value) -> String {
+    let verdict = response["verdict"].as_str().unwrap_or("none");
+    response["unknown_cause"].as_str().map_or(verdict.into(), |cause| format!("{verdict} ({cause})"))
 }
 
-async fn rest(cluster: &Cluster, api: Api, call: Call<'_>) -> Result<Outcome> {
+async fn check_rest(cluster: &Cluster, api: Api, call: Call<'_>) -> Result<Outcome> {
     let Call { key, tenant, number, call_id } = call;
     let (number, query) = (number.to_string(), format!("call_id={call_id}&checked_by=agent&brand=acme&campaign=fall"));
     let mut body = json!({"call_id": call_id, "checked_by": "agent", "brand": "acme", "campaign": "fall"});
@@ -103,7 +103,11 @@ fn request<T>(message: T, call: Call<'_>) -> Result<Request<T>> {
     Ok(request)
 }
 
-async fn grpc(cluster: &Cluster, (api, router): (Api, usize), call: Call<'_>) -> Result<Option<v1::CheckResponse>> {
+async fn check_grpc(
+    cluster: &Cluster,
+    (api, router): (Api, usize),
+    call: Call<'_>,
+) -> Result<Option<v1::CheckResponse>> {
     let channel = cluster.router(router).await?.channel();
     let mut checks = CheckServiceClient::new(channel.clone());
     let (phone_number, call_id) = (call.number.to_string(), call.call_id.to_owned());
@@ -126,15 +130,20 @@ async fn grpc(cluster: &Cluster, (api, router): (Api, usize), call: Call<'_>) ->
             checks.packed_check(request(packed, call)?).await?.into_inner().result(0)
         }
         _ => {
-            let one = v1::CheckRequest { phone_number, call_id, checked_by, brand, campaign, ..Default::default() };
+            let single = v1::CheckRequest { phone_number, call_id, checked_by, brand, campaign, ..Default::default() };
             if api == Api::Stream {
-                checks.check_stream(request(futures::stream::iter([one]), call)?).await?.into_inner().message().await?
+                checks
+                    .check_stream(request(futures::stream::iter([single]), call)?)
+                    .await?
+                    .into_inner()
+                    .message()
+                    .await?
             } else if api == Api::Gate {
-                let gate = GateServiceClient::new(channel).gate(request(one, call)?).await?.into_inner();
+                let gate = GateServiceClient::new(channel).gate(request(single, call)?).await?.into_inner();
                 ensure!(Some(gate.passes) == gate.check.as_ref().map(|check| check.may_call), "{gate:?}");
                 gate.check
             } else {
-                Some(checks.check(request(one, call)?).await?.into_inner())
+                Some(checks.check(request(single, call)?).await?.into_inner())
             }
         }
     })
@@ -142,25 +151,25 @@ async fn grpc(cluster: &Cluster, (api, router): (Api, usize), call: Call<'_>) ->
 
 async fn check(cluster: &Cluster, (api, router): (Api, usize), call: Call<'_>) -> Result<Outcome> {
     if matches!(api, Api::RestGet | Api::RestPost | Api::RestBulk | Api::RestGate) {
-        return rest(cluster, api, call).await;
+        return check_rest(cluster, api, call).await;
     }
-    Ok(match grpc(cluster, (api, router), call).await {
-        Ok(answer) => Ok(verdict(&serde_json::to_value(CheckAnswer::of(&answer.context("an answer")?))?)),
-        Err(why) => Err(match why.downcast_ref::<Status>().map(Status::code) {
+    Ok(match check_grpc(cluster, (api, router), call).await {
+        Ok(response) => Ok(verdict(&serde_json::to_value(CheckAnswer::of(&response.context("missing result")?))?)),
+        Err(error) => Err(match error.downcast_ref::<Status>().map(Status::code) {
             Some(Code::Unauthenticated) => 401,
             Some(Code::PermissionDenied) => 403,
             Some(Code::NotFound) => 404,
-            _ => return Err(why),
+            _ => return Err(error),
         }),
     })
 }
 
 /// Creates a key, and returns its secret and its id.
-async fn key(cluster: &Cluster, role: &str, whole_cluster: bool) -> Result<(String, String)> {
+async fn create_key(cluster: &Cluster, role: &str, whole_cluster: bool) -> Result<(String, String)> {
     let body = json!({"name": role, "role": role, "whole_cluster": whole_cluster});
-    let made = http::post(cluster.routers[0].http, "/api/v1/dnc/keys", &body).await?.json()?;
-    let text = |value: &Value| value.as_str().map(str::to_owned).with_context(|| made.to_string());
-    Ok((text(&made["secret"])?, text(&made["key"]["id"])?))
+    let created = http::post(cluster.routers[0].http, "/api/v1/dnc/keys", &body).await?.json()?;
+    let text = |value: &Value| value.as_str().map(str::to_owned).with_context(|| created.to_string());
+    Ok((text(&created["secret"])?, text(&created["key"]["id"])?))
 }
 
 /// The audit records of checks by call id, without the fields that differ between any two checks. `None` while some are not archived.
@@ -190,26 +199,29 @@ async fn records(cluster: &Cluster, admin: &str, count: usize) -> Result<Option<
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_check_api_gives_the_same_verdicts_rejections_and_audit_records() -> Result<()> {
-    let mut cluster = Cluster::start_in(Size::default(), &mut Audited(Loopback, 1)).await?;
-    until(LIMIT, "the feature level", || async { Ok((cluster.catalog().await?.level == LEVEL).then_some(())) }).await?;
-    let numbers = Numbers::for_clients(1);
+    let mut cluster = Cluster::start_in(ClusterSize::default(), &mut WithAuditLog(Loopback, 1)).await?;
+    until(TIMEOUT, "the feature level", || async { Ok((cluster.catalog().await?.level == LEVEL).then_some(())) })
+        .await?;
+    let numbers = TestNumbers::for_clients(1);
     cluster.import(&numbers.list_files()).await?;
-    cluster.router(0).await?.suppress(&numbers.own[0][0].to_string(), "").await?;
+    cluster.router(0).await?.suppress(&numbers.writable[0][0].to_string(), "").await?;
     cluster.router(0).await?.create_tenant("other").await?;
-    let (admin, dialer) = (key(&cluster, "admin", true).await?.0, key(&cluster, "telephony", false).await?.0);
-    let (reader, (revoked, id)) = (key(&cluster, "reader", false).await?.0, key(&cluster, "telephony", false).await?);
+    let (admin, dialer) =
+        (create_key(&cluster, "admin", true).await?.0, create_key(&cluster, "telephony", false).await?.0);
+    let (reader, (revoked, id)) =
+        (create_key(&cluster, "reader", false).await?.0, create_key(&cluster, "telephony", false).await?);
     let revocation = http::send(cluster.routers[0].http, "DELETE", &format!("/api/v1/dnc/keys/{id}"), &[], "").await?;
     ensure!(revocation.status == 200, "{}", revocation.text());
-    cluster.routers[1].set_variable("DNC_SHORTCUT", "false");
+    cluster.routers[1].set_env("DNC_SHORTCUT", "false");
     for router in &mut cluster.routers {
-        router.set_variable("DNC_AUTHENTICATION", "required");
-        router.restart(READY_LIMIT).await?;
+        router.set_env("DNC_AUTHENTICATION", "required");
+        router.restart(READY_TIMEOUT).await?;
     }
 
     let verdicts = [
         (numbers.clear[0], "CLEAR"),
         (numbers.listed[0], "LISTED"),
-        (numbers.own[0][0], "LISTED"),
+        (numbers.writable[0][0], "LISTED"),
         (numbers.uncovered[0], "UNKNOWN (not_covered)"),
     ];
     let rejections = [
@@ -236,7 +248,7 @@ async fn every_check_api_gives_the_same_verdicts_rejections_and_audit_records() 
         }
     }
 
-    let by_call = until(LIMIT, "all records", || records(&cluster, &admin, APIS.len() * verdicts.len())).await?;
+    let by_call = until(TIMEOUT, "all records", || records(&cluster, &admin, APIS.len() * verdicts.len())).await?;
     let first = by_call.values().next().context("records")?;
     assert_eq!((by_call.len(), first.len()), (APIS.len(), verdicts.len()), "rejected checks leave no record");
     assert!(first.iter().all(|record| record["brand"] == "acme" && record["key"].to_string().contains("telephony")));
@@ -247,45 +259,49 @@ async fn every_check_api_gives_the_same_verdicts_rejections_and_audit_records() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_api_returns_clear_from_a_cache_after_nine_in_the_evening() -> Result<()> {
+async fn no_api_returns_cached_clear_after_9pm() -> Result<()> {
     let now = jiff::Timestamp::now().in_tz("America/New_York")?;
-    let nine = now.date().tomorrow()?.at(21, 0, 0, 0).to_zoned(now.time_zone().clone())?.timestamp().as_second();
-    let ahead_s = |seconds_left: i64| nine - seconds_left - jiff::Timestamp::now().as_second();
-    let folder = tempfile::tempdir()?;
-    let clock = ShiftedClock::new(folder.path(), None, ahead_s(240))?;
-    let mut cluster = Cluster::start_in(Size { meta: 1, ..Size::default() }, &mut clock.clone()).await?;
-    until(LIMIT, "the feature level", || async { Ok((cluster.catalog().await?.level == LEVEL).then_some(())) }).await?;
+    let nine_pm = now.date().tomorrow()?.at(21, 0, 0, 0).to_zoned(now.time_zone().clone())?.timestamp().as_second();
+    let offset_secs = |seconds_left: i64| nine_pm - seconds_left - jiff::Timestamp::now().as_second();
+    let dir = tempfile::tempdir()?;
+    let clock = ShiftedClock::new(dir.path(), None, offset_secs(240))?;
+    let mut cluster = Cluster::start_in(ClusterSize { meta: 1, ..ClusterSize::default() }, &mut clock.clone()).await?;
+    until(TIMEOUT, "the feature level", || async { Ok((cluster.catalog().await?.level == LEVEL).then_some(())) })
+        .await?;
     cluster.import(&[list_file(today(), 201, &[number(201, 100)])]).await?;
     let (json, enforce) = ([("content-type", "application/json")], json!({"hours": "enforce"}).to_string());
     let changed = http::send(cluster.routers[0].http, "PATCH", "/api/v1/dnc/policies", &json, enforce).await?;
     ensure!(changed.status == 200, "{}", changed.text());
-    let dialer = key(&cluster, "telephony", false).await?.0;
-    cluster.routers[1].set_variable("DNC_SHORTCUT", "false");
-    cluster.routers[1].restart(READY_LIMIT).await?;
+    let dialer = create_key(&cluster, "telephony", false).await?.0;
+    cluster.routers[1].set_env("DNC_SHORTCUT", "false");
+    cluster.routers[1].restart(READY_TIMEOUT).await?;
 
     let call = Call { key: &dialer, tenant: "default", number: number(201, 101), call_id: "" };
     for api in APIS {
         assert_eq!(check(&cluster, api, call).await?, Ok("CLEAR".into()), "{api:?}");
     }
-    let ahead_s = ahead_s(6);
-    clock.shift(ahead_s)?;
+    let offset_secs = offset_secs(6);
+    clock.shift(offset_secs)?;
     // Whether each router has denied a call yet.
-    let is_late = [false; 2].map(std::cell::Cell::new);
-    let load = async |api: (Api, usize)| {
+    let has_denied = [false; 2].map(std::cell::Cell::new);
+    let check_until_denied = async |api: (Api, usize)| {
         let mut denied = 0;
         while denied < 50 {
-            let was_late = is_late[api.1].get();
+            let had_denied = has_denied[api.1].get();
             let verdict = check(&cluster, api, call).await?.map_err(|status| anyhow::anyhow!("{api:?}: {status}"))?;
             let is_denied = verdict == if api.0 == Api::RestGate { "UNKNOWN" } else { "UNKNOWN (outside_hours)" };
-            ensure!(is_denied || (verdict == "CLEAR" && !was_late), "{api:?}: {verdict} after {denied} denials");
-            ensure!(!is_denied || jiff::Timestamp::now().as_second() + ahead_s >= nine - 1, "{api:?} was denied early");
-            is_late[api.1].set(is_late[api.1].get() || is_denied);
+            ensure!(is_denied || (verdict == "CLEAR" && !had_denied), "{api:?}: {verdict} after {denied} denials");
+            ensure!(
+                !is_denied || jiff::Timestamp::now().as_second() + offset_secs >= nine_pm - 1,
+                "{api:?} was denied early"
+            );
+            has_denied[api.1].set(has_denied[api.1].get() || is_denied);
             denied += u32::from(is_denied);
-            let result = grpc(&cluster, (Api::Check, api.1), call).await?.context("a result")?;
-            ensure!(result.may_call == (result.checked_at.context("a time")?.seconds < nine), "{result:?}");
+            let result = check_grpc(&cluster, (Api::Check, api.1), call).await?.context("a result")?;
+            ensure!(result.may_call == (result.checked_at.context("a time")?.seconds < nine_pm), "{result:?}");
         }
         Ok(())
     };
-    tokio::time::timeout(LIMIT, futures::future::try_join_all(APIS.map(load))).await??;
+    tokio::time::timeout(TIMEOUT, futures::future::try_join_all(APIS.map(check_until_denied))).await??;
     cluster.passed()
 }

@@ -1,4 +1,5 @@
-//! Voters that have the cluster's CA give nodes and routers their certificates: by a join token first, and for the present one afterwards.
+//! Tests meta voters that hold the cluster's CA and issue TLS certificates to nodes and routers. A process gets its
+//! first certificate with a join token, and renews it by presenting the current one.
 
 use std::fs;
 use std::time::Duration;
@@ -10,140 +11,148 @@ use dnc_proto::internal::certificate_service_client::CertificateServiceClient;
 use dnc_proto::internal::join_service_client::JoinServiceClient;
 use dnc_proto::internal::meta_service_client::MetaServiceClient;
 use dnc_proto::internal::{HelloRequest, JoinRequest, RenewRequest};
-use dnc_tests::cluster::secured::replace;
-use dnc_tests::cluster::{Cluster, Issuing, Size};
+use dnc_tests::cluster::tls::write_atomically;
+use dnc_tests::cluster::{Cluster, ClusterSize, IssuerEnv};
 use dnc_tests::process::Process;
 use dnc_tests::wait::until;
-use dnc_tls::issue::{Authority, Request};
+use dnc_tls::issue::{Authority, SigningRequest};
 use dnc_tls::{Mode, Role, Source, Tls};
 use tonic::Code;
 use tonic::transport::Endpoint;
 
-use crate::tls::{Callers, NOTICE, check, days_left, in_use, load, says, shown};
+use crate::tls::{
+    BackgroundClients, REACTION_TIMEOUT, all_metrics, check, days_until_expiry, import_list,
+    wait_for_certificate_count, wait_for_log,
+};
 
-const SMALL: Size = Size { meta: 3, nodes: 3, routers: 1 };
+const SMALL: ClusterSize = ClusterSize { meta: 3, nodes: 3, routers: 1 };
 
-/// Waits until a process uses a certificate that is good for longer than this.
-async fn has_certificate(process: &Process, days: u64) -> Result<()> {
-    until(NOTICE, &format!("{} to have a certificate for more than {days} days", process.name()), async || {
-        let metrics = process.get("/metrics").await?.text();
-        Ok(days_left(&metrics, "issued").iter().any(|left| *left > days).then_some(()))
-    })
+/// Waits until `process` uses a certificate that is valid for more than `days` days.
+async fn wait_for_certificate(process: &Process, days: u64) -> Result<()> {
+    until(
+        REACTION_TIMEOUT,
+        &format!("{} to have a certificate for more than {days} days", process.name()),
+        async || {
+            let metrics = process.get("/metrics").await?.text();
+            Ok(days_until_expiry(&metrics, "issued").iter().any(|remaining| *remaining > days).then_some(()))
+        },
+    )
     .await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nodes_and_routers_join_by_token_and_without_a_tls_certificate_one_reaches_nothing_else() -> Result<()> {
-    let folder = tempfile::tempdir()?;
-    let mut places = Issuing::new(&folder.path().join("ca"))?;
-    let mut cluster = Cluster::start_in(SMALL, &mut places).await?;
-    let ca = CaFile::new(places.file("ca.pem"));
-    let client = Client::trusting(cluster.secured_urls(), Some(&ca))?;
-    let (listed, clear) = load(&cluster, &client).await?;
+async fn peer_without_tls_certificate_can_only_join_with_valid_token() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let mut env = IssuerEnv::new(&dir.path().join("ca"))?;
+    let mut cluster = Cluster::start_in(SMALL, &mut env).await?;
+    let ca = CaFile::new(env.file("ca.pem"));
+    let client = Client::trusting(cluster.tls_urls(), Some(&ca))?;
+    let (listed, clear) = import_list(&cluster, &client).await?;
     ensure!(check(&client, &listed).await? == Verdict::Listed && check(&client, &clear).await? == Verdict::Clear);
 
     let voter = Endpoint::from_shared(format!("http://{}", cluster.meta[0].grpc))?;
     let channel = ca.of(Role::Meta).channel(&voter);
-    let refused = MetaServiceClient::new(channel.clone()).hello(HelloRequest::default()).await;
-    let refused = refused.err().context("nothing is told to whoever has no certificate")?;
-    ensure!(refused.code() == Code::Unimplemented, "{refused}");
+    let rejection = MetaServiceClient::new(channel.clone()).hello(HelloRequest::default()).await;
+    let rejection = rejection.err().context("a peer without a certificate should be rejected")?;
+    ensure!(rejection.code() == Code::Unimplemented, "{rejection}");
     let join = |role: &str, token: &str| JoinRequest {
-        csr: Request::new().expect("a key").csr().to_vec(),
+        csr: SigningRequest::new().expect("a key").csr().to_vec(),
         role: role.into(),
         name: "stranger".into(),
         hosts: vec!["127.0.0.1".into()],
         token: token.into(),
     };
-    let router = fs::read_to_string(places.file("router"))?;
+    let router_token = fs::read_to_string(env.file("router"))?;
     for (role, token, code) in [
         ("node", "0123456789abcdef", Code::PermissionDenied),
-        ("node", router.as_str(), Code::PermissionDenied),
-        ("meta", router.as_str(), Code::InvalidArgument),
+        ("node", router_token.as_str(), Code::PermissionDenied),
+        ("meta", router_token.as_str(), Code::InvalidArgument),
     ] {
-        let refused = JoinServiceClient::new(channel.clone()).join(join(role, token)).await;
-        let refused = refused.err().with_context(|| format!("joined as a {role}"))?;
-        ensure!(refused.code() == code, "{refused}");
+        let rejection = JoinServiceClient::new(channel.clone()).join(join(role, token)).await;
+        let rejection = rejection.err().with_context(|| format!("joined as a {role}"))?;
+        ensure!(rejection.code() == code, "{rejection}");
     }
-    let joined = JoinServiceClient::new(channel).join(join("router", &router)).await?.into_inner();
+    let joined = JoinServiceClient::new(channel).join(join("router", &router_token)).await?.into_inner();
     ensure!(joined.certificate.starts_with("-----BEGIN CERTIFICATE"), "{joined:?}");
 
-    // Nodes and routers keep their certificates: they start while no voter answers.
+    // Nodes and routers persist their certificates, so they can start while all voters are down.
     cluster.meta.iter_mut().try_for_each(Process::kill9)?;
     for process in [&mut cluster.nodes[0], &mut cluster.routers[0]] {
         process.kill9()?;
-        process.run()?;
-        has_certificate(process, 28).await?;
+        process.spawn()?;
+        wait_for_certificate(process, 28).await?;
     }
-    cluster.meta.iter_mut().try_for_each(Process::run)?;
-    cluster.wait_ready(NOTICE * 2).await?;
+    cluster.meta.iter_mut().try_for_each(Process::spawn)?;
+    cluster.wait_ready(REACTION_TIMEOUT * 2).await?;
     ensure!(check(&client, &listed).await? == Verdict::Listed);
     cluster.passed()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_tls_certificate_is_renewed_by_itself_and_one_that_has_ended_is_replaced_by_token() -> Result<()> {
-    let folder = tempfile::tempdir()?;
-    let mut places = Issuing::new(&folder.path().join("ca"))?;
-    let mut cluster = Cluster::start_in(SMALL, &mut places).await?;
-    let ca = Authority::open(&fs::read_to_string(places.file("ca.pem"))?, &fs::read_to_string(places.file("ca.key"))?)?;
-    let token = fs::read_to_string(places.file("node"))?;
-    // Made an hour ago, as it says: one that ends in a quarter of an hour, and one that has ended.
-    for (valid, token, said) in [
+async fn expiring_tls_certificate_is_renewed_and_expired_one_is_replaced_by_token() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let mut env = IssuerEnv::new(&dir.path().join("ca"))?;
+    let mut cluster = Cluster::start_in(SMALL, &mut env).await?;
+    let ca = Authority::open(&fs::read_to_string(env.file("ca.pem"))?, &fs::read_to_string(env.file("ca.key"))?)?;
+    let token = fs::read_to_string(env.file("node"))?;
+    // Both certificates are backdated by 1 hour. The first expires in 15 minutes, and the second has already expired.
+    for (validity, token, log_message) in [
         (Duration::from_secs(900), "no token that is good any more", "certificate renewed"),
         (Duration::ZERO, token.as_str(), "has joined: a voter issued its certificate"),
     ] {
-        fs::write(places.file("node"), token)?;
+        fs::write(env.file("node"), token)?;
         let node = &mut cluster.nodes[0];
-        node.terminate(NOTICE).await?;
-        let before = node.log_text()?.matches(said).count();
-        let made = ca.issue(Role::Node, "node-0", &[node.grpc.ip().to_string()], valid)?;
-        fs::write(node.data.join("certificate.pem"), made.pem())?;
-        node.run()?;
-        has_certificate(node, 28).await?;
-        ensure!(node.log_text()?.matches(said).count() > before, "{} does not say {said:?}", node.name());
-        node.wait_ready(NOTICE * 2).await?;
+        node.terminate(REACTION_TIMEOUT).await?;
+        let before = node.log_text()?.matches(log_message).count();
+        let issued = ca.issue(Role::Node, "node-0", &[node.grpc.ip().to_string()], validity)?;
+        fs::write(node.data_dir.join("certificate.pem"), issued.pem())?;
+        node.spawn()?;
+        wait_for_certificate(node, 28).await?;
+        ensure!(node.log_text()?.matches(log_message).count() > before, "{} did not log {log_message:?}", node.name());
+        node.wait_ready(REACTION_TIMEOUT * 2).await?;
     }
 
-    // Whoever has no certificate and a wrong token waits, and says so.
-    fs::write(places.file("router"), "0123456789abcdef")?;
-    cluster.routers[0].terminate(NOTICE).await?;
-    fs::remove_file(cluster.routers[0].data.join("certificate.pem"))?;
-    cluster.routers[0].run()?;
-    says(&cluster.routers[0], "invalid join token for a router").await?;
+    // A process with no certificate and an invalid token logs the error and waits.
+    fs::write(env.file("router"), "0123456789abcdef")?;
+    cluster.routers[0].terminate(REACTION_TIMEOUT).await?;
+    fs::remove_file(cluster.routers[0].data_dir.join("certificate.pem"))?;
+    cluster.routers[0].spawn()?;
+    wait_for_log(&cluster.routers[0], "invalid join token for a router").await?;
     cluster.passed()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_clusters_own_tls_ca_changes_under_load_without_a_failed_check_and_a_thief_stays_behind() -> Result<()> {
-    let folder = tempfile::tempdir()?;
-    let (mut places, next) = (Issuing::new(&folder.path().join("ca"))?, Issuing::new(&folder.path().join("next"))?);
-    let mut cluster = Cluster::start_in(SMALL, &mut places).await?;
-    let trusted = places.file("ca.pem");
+async fn tls_ca_rotates_without_failed_checks_and_stolen_certificate_cannot_renew() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let (mut env, next) = (IssuerEnv::new(&dir.path().join("ca"))?, IssuerEnv::new(&dir.path().join("next"))?);
+    let mut cluster = Cluster::start_in(SMALL, &mut env).await?;
+    let trusted = env.file("ca.pem");
     let (old, new) = (fs::read_to_string(&trusted)?, fs::read_to_string(next.file("ca.pem"))?);
-    let callers = Callers::start(&cluster, &trusted).await?;
-    let stolen = fs::read_to_string(cluster.nodes[0].data.join("certificate.pem"))?;
+    let clients = BackgroundClients::start(&cluster, &trusted).await?;
+    let stolen = fs::read_to_string(cluster.nodes[0].data_dir.join("certificate.pem"))?;
 
-    replace(&trusted, &format!("{old}{new}"))?;
+    write_atomically(&trusted, &format!("{old}{new}"))?;
     for process in cluster.processes() {
-        says(process, "reloaded the TLS files").await?;
+        wait_for_log(process, "reloaded the TLS files").await?;
     }
-    fs::rename(next.file("ca.key"), places.file("ca.key"))?;
-    replace(&trusted, &format!("{new}{old}"))?;
+    fs::rename(next.file("ca.key"), env.file("ca.key"))?;
+    write_atomically(&trusted, &format!("{new}{old}"))?;
     for process in cluster.processes() {
-        says(process, "certificate renewed").await?;
+        wait_for_log(process, "certificate renewed").await?;
     }
-    until(NOTICE, "certificates of the new CA everywhere", async || {
+    until(REACTION_TIMEOUT, "certificates of the new CA everywhere", async || {
         let is_new = |line: &str| line.starts_with("dnc_certificate_of_first_ca") && line.ends_with(" 1");
-        Ok(shown(&cluster).await?.iter().all(|metrics| metrics.lines().any(is_new)).then_some(()))
+        Ok(all_metrics(&cluster).await?.iter().all(|metrics| metrics.lines().any(is_new)).then_some(()))
     })
     .await?;
     let thief = Tls::open(Source::issued(stolen, trusted.clone()), Mode::Required, &[Role::Node])?;
     let voter = thief.channel(&Endpoint::from_shared(format!("http://{}", cluster.meta[0].grpc))?, Role::Meta);
-    let renewed = CertificateServiceClient::new(voter).renew(RenewRequest { csr: Request::new()?.csr().into() }).await;
-    let refused = renewed.err().context("a certificate of the old CA was exchanged for one of the new")?;
-    ensure!(refused.code() == Code::PermissionDenied && refused.message().contains("join token"), "{refused}");
-    replace(&trusted, &new)?;
-    in_use(&cluster, "ca", 1).await?;
-    callers.end_after_a_restart(&mut cluster).await?;
+    let renewed =
+        CertificateServiceClient::new(voter).renew(RenewRequest { csr: SigningRequest::new()?.csr().into() }).await;
+    let rejection = renewed.err().context("a certificate of the old CA was exchanged for one of the new")?;
+    ensure!(rejection.code() == Code::PermissionDenied && rejection.message().contains("join token"), "{rejection}");
+    write_atomically(&trusted, &new)?;
+    wait_for_certificate_count(&cluster, "ca", 1).await?;
+    clients.restart_node_and_stop(&mut cluster).await?;
     cluster.passed()
 }

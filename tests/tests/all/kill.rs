@@ -1,124 +1,134 @@
-//! Killing or pausing any one process fails no check and loses nothing.
+//! No check fails and no acknowledged write is lost when any single process is killed or paused.
 
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use dnc_tests::cluster::{Cluster, Fault, Victim};
-use dnc_tests::history::Kind;
-use dnc_tests::numbers::Numbers;
+use dnc_tests::cluster::{Cluster, Fault, ProcessRef};
+use dnc_tests::history::ViolationKind;
+use dnc_tests::numbers::TestNumbers;
 use dnc_tests::process::{Process, Role};
 use dnc_tests::wait::until;
-use dnc_tests::workload::{Load, Routers, Workload};
+use dnc_tests::workload::{ClusterTarget, Workload, WorkloadConfig};
 
-/// How long a killed process stays down: long enough for its connections to be missed.
-const DOWN: Duration = Duration::from_secs(1);
+/// How long a killed process stays down: long enough for its peers to notice the lost connections.
+const KILL_DOWNTIME: Duration = Duration::from_secs(1);
 
-/// How long a paused process stands still: several elections, and five times the deadline of a check.
-const STILL: Duration = Duration::from_secs(5);
+/// Long enough for several elections, and 5 times the deadline of a check.
+const PAUSE_DURATION: Duration = Duration::from_secs(5);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_check_fails_and_nothing_is_lost_while_each_process_is_killed_and_then_paused() -> Result<()> {
-    let load = Load::default();
-    let numbers = Numbers::for_clients(load.clients as usize);
+async fn no_check_fails_and_no_write_is_lost_when_any_process_is_killed_or_paused() -> Result<()> {
+    let config = WorkloadConfig::default();
+    let numbers = TestNumbers::for_clients(config.clients as usize);
     let mut cluster = Cluster::start().await?;
-    let name = cluster.name().await?;
+    let cluster_id = cluster.id().await?;
     let imported = cluster.import(&numbers.list_files()).await?;
     ensure!(imported.numbers == numbers.listed.len() as u64, "{imported:?}");
-    let contacts = cluster.contacts();
-    let workload = Workload::start(Routers::for_clients(&contacts, load.clients)?, numbers, load);
-    let victims = cluster.size().victims();
-    for fault in [Fault::Kill { down: DOWN }, Fault::Pause { still: STILL }] {
+    let endpoints = cluster.router_endpoints();
+    let workload = Workload::start(ClusterTarget::for_clients(&endpoints, config.clients)?, numbers, config);
+    let victims = cluster.size().process_refs();
+    for fault in [Fault::Kill { downtime: KILL_DOWNTIME }, Fault::Pause { duration: PAUSE_DURATION }] {
         for victim in &victims {
-            let recovery = cluster.suffer(&name, *victim, fault).await?;
-            let broken = workload.report().violations.len();
-            println!("{fault} {victim}: whole again after {:?}, {broken} violations so far", recovery.took);
+            let recovery = cluster.inject_fault(&cluster_id, *victim, fault).await?;
+            let violations = workload.report().violations.len();
+            println!("{fault} {victim}: recovered after {:?}, {violations} violations so far", recovery.elapsed);
         }
     }
     let history = workload.stop().await?;
-    cluster.wait_level(&name).await?;
-    let report = history.judge(&Routers::new(&contacts)?).await;
+    cluster.wait_in_sync(&cluster_id).await?;
+    let report = history.validate(&ClusterTarget::new(&endpoints)?).await;
     println!("{report}");
-    ensure!(report.holds(), "{report}");
-    // The clients must have been at it all the time, or nothing was shown.
+    ensure!(report.is_valid(), "{report}");
+    // The test proves nothing unless the clients were active throughout.
     let counts = report.counts;
-    ensure!(counts.checks > 12_000 && counts.suppressed > 280 && counts.released > 100, "too little load: {report}");
-    let entries = cluster.compare_replicas(&name).await?;
+    ensure!(counts.checks > 12_000 && counts.suppressed > 280 && counts.removed > 100, "too little load: {report}");
+    let entries = cluster.compare_replicas(&cluster_id).await?;
     ensure!(entries > 0, "the replicas are equal because they are empty");
     cluster.passed()
 }
 
-/// Lines that a process may log meanwhile: each of its groups may complain at each heartbeat, ten times a second. One
-/// that does not pause between attempts logs a hundred times as much.
-const LOGGED_MAX: usize = 2_000;
+/// The log limit per process during `OBSERVATION_PERIOD`. Each Raft group may log an error at every heartbeat, 10 times
+/// per second. A process that retries without a delay logs 100 times as much.
+const MAX_LOG_LINES: usize = 2_000;
 
-/// How long the others are watched while one process is down.
-const WATCHED: Duration = Duration::from_secs(5);
+/// How long the surviving processes are measured while one is down.
+const OBSERVATION_PERIOD: Duration = Duration::from_secs(5);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn those_that_stay_are_calm_while_one_is_down() -> Result<()> {
+async fn survivors_do_not_spin_or_flood_logs_while_one_process_is_down() -> Result<()> {
     let mut cluster = Cluster::start().await?;
-    let name = cluster.name().await?;
-    let victims = [Victim { role: Role::Node, index: 0 }, Victim { role: Role::Meta, index: 0 }];
+    let cluster_id = cluster.id().await?;
+    let victims = [ProcessRef { role: Role::Node, index: 0 }, ProcessRef { role: Role::Meta, index: 0 }];
     for victim in victims {
         cluster.process(victim).kill9()?;
-        // Its shards have to find other leaders first; that is work, and may be.
+        // First let the shards elect new leaders. That work is expected, so it is not measured.
         let router = cluster.router(0).await?;
-        for number in &Numbers::for_clients(1).own[0][..100] {
+        for number in &TestNumbers::for_clients(1).writable[0][..100] {
             until(Duration::from_secs(20), "a suppression in every shard", || async {
                 Ok(router.suppress(&number.to_string(), "").await.is_ok().then_some(()))
             })
             .await?;
         }
         let before: Vec<_> =
-            others(&mut cluster, victim).map(|p| Ok((p.cpu_time()?, lines(p)?))).collect::<Result<_>>()?;
-        // The time that is looked at, not a wait for anything.
-        tokio::time::sleep(WATCHED).await;
-        for (process, (cpu, logged)) in others(&mut cluster, victim).zip(before) {
+            survivors(&mut cluster, victim).map(|p| Ok((p.cpu_time()?, log_line_count(p)?))).collect::<Result<_>>()?;
+        // This sleep is the measurement window, not a wait for a condition.
+        tokio::time::sleep(OBSERVATION_PERIOD).await;
+        for (process, (cpu, logged)) in survivors(&mut cluster, victim).zip(before) {
             let cpu = process.cpu_time()?.saturating_sub(cpu);
-            let logged = lines(process)? - logged;
-            println!("{victim} is down: {} used {cpu:?} of {WATCHED:?} and logged {logged} lines", process.name());
-            ensure!(cpu < WATCHED / 2, "{} is busy while {victim} is down: {cpu:?} of {WATCHED:?}", process.name());
+            let logged = log_line_count(process)? - logged;
+            println!(
+                "{victim} is down: {} used {cpu:?} of {OBSERVATION_PERIOD:?} and logged {logged} lines",
+                process.name()
+            );
             ensure!(
-                logged < LOGGED_MAX,
-                "{} logs {logged} lines in {WATCHED:?} while {victim} is down",
+                cpu < OBSERVATION_PERIOD / 2,
+                "{} is busy while {victim} is down: {cpu:?} of {OBSERVATION_PERIOD:?}",
+                process.name()
+            );
+            ensure!(
+                logged < MAX_LOG_LINES,
+                "{} logs {logged} lines in {OBSERVATION_PERIOD:?} while {victim} is down",
                 process.name()
             );
         }
-        cluster.process(victim).run()?;
-        cluster.wait_ready(dnc_tests::cluster::READY_LIMIT).await?;
-        cluster.wait_level(&name).await?;
+        cluster.process(victim).spawn()?;
+        cluster.wait_ready(dnc_tests::cluster::READY_TIMEOUT).await?;
+        cluster.wait_in_sync(&cluster_id).await?;
     }
     cluster.passed()
 }
 
-fn others(cluster: &mut Cluster, victim: Victim) -> impl Iterator<Item = &mut Process> {
+fn survivors(cluster: &mut Cluster, victim: ProcessRef) -> impl Iterator<Item = &mut Process> {
     cluster.processes().filter(move |process| (process.role, process.index) != (victim.role, victim.index))
 }
 
-fn lines(process: &Process) -> Result<usize> {
+fn log_line_count(process: &Process) -> Result<usize> {
     Ok(process.log_text()?.lines().count())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_suppression_that_goes_behind_the_clients_backs_is_noticed() -> Result<()> {
-    let load = Load::default();
-    let numbers = Numbers::for_clients(load.clients as usize);
+async fn history_checker_detects_lost_suppressions() -> Result<()> {
+    let config = WorkloadConfig::default();
+    let numbers = TestNumbers::for_clients(config.clients as usize);
     let cluster = Cluster::start().await?;
     cluster.import(&numbers.list_files()).await?;
-    let contacts = cluster.contacts();
-    let workload = Workload::start(Routers::for_clients(&contacts, load.clients)?, numbers.clone(), load);
+    let endpoints = cluster.router_endpoints();
+    let workload = Workload::start(ClusterTarget::for_clients(&endpoints, config.clients)?, numbers.clone(), config);
     until(Duration::from_secs(30), "some suppressions", || async {
         Ok((workload.report().counts.suppressed > 50).then_some(()))
     })
     .await?;
-    ensure!(workload.report().holds(), "nothing was done yet: {}", workload.report());
-    // What a cluster that loses suppressions would look like to its callers.
+    ensure!(workload.report().is_valid(), "violations before any fault was injected: {}", workload.report());
+    // Remove the suppressions outside the workload. To its clients, this looks like data loss.
     let router = cluster.router(1).await?;
-    for number in numbers.own.iter().flatten() {
-        router.release(&number.to_string(), "").await.context("release")?;
+    for number in numbers.writable.iter().flatten() {
+        router.remove_suppression(&number.to_string(), "").await.context("remove a suppression")?;
     }
-    let report = workload.stop().await?.judge(&Routers::new(&contacts)?).await;
-    ensure!(report.count(Kind::FalseClear) > 0 && report.count(Kind::Lost) > 0, "not noticed: {report}");
-    ensure!(report.count(Kind::FailedCheck) == 0, "{report}");
+    let report = workload.stop().await?.validate(&ClusterTarget::new(&endpoints)?).await;
+    ensure!(
+        report.count(ViolationKind::FalseClear) > 0 && report.count(ViolationKind::LostSuppression) > 0,
+        "the loss was not detected: {report}"
+    );
+    ensure!(report.count(ViolationKind::FailedCheck) == 0, "{report}");
     cluster.passed()
 }

@@ -1,4 +1,5 @@
-//! Lists are replaced, changed and rolled back while checks run and processes die: every answer is that of one truth.
+//! Replaces, updates and rolls back a list while checks run and processes crash. All results of a bulk check must match
+//! a single version of the list.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -7,9 +8,9 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use dnc_core::verdict::{Cause, Verdict};
 use dnc_proto::v1;
-use dnc_tests::cluster::{Cluster, LoopbackWith, Size};
-use dnc_tests::grpc::{Router, Upload, into_registry, result_of, verdict};
-use dnc_tests::lists::{Held, Lists, States, askable, full_files};
+use dnc_tests::cluster::{Cluster, ClusterSize, LoopbackWith};
+use dnc_tests::grpc::{RouterClient, Upload, import_header, import_result, verdict};
+use dnc_tests::lists::{ListContents, ListGenerator, VersionTracker, checkable, full_files};
 use dnc_tests::numbers::today;
 use dnc_tests::process::Role;
 use jiff::ToSpan;
@@ -17,18 +18,18 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 /// Numbers on each full list.
-const NUMBERS: usize = 1_000_000;
+const LIST_SIZE: usize = 1_000_000;
 
-/// Numbers that come, and that go, by each change list.
-const CHANGES: usize = 5_000;
+/// Each change list adds this many numbers and removes as many.
+const CHANGE_LIST_SIZE: usize = 5_000;
 
 /// Numbers in one bulk check.
-const BULK: usize = 500;
+const BULK_SIZE: usize = 500;
 
-/// Checks that must have been answered meanwhile, or nothing was shown.
-const LEAST_CHECKS: usize = 100;
+/// The test proves nothing unless at least this many background checks complete.
+const MIN_CHECKS: usize = 100;
 
-/// The truths in the order in which they become active.
+/// Indexes of the list versions, in activation order.
 const FIRST: usize = 0;
 const SECOND: usize = 1;
 const THIRD: usize = 2;
@@ -37,164 +38,170 @@ const CHANGED_AGAIN: usize = 4;
 const ROLLED_BACK: usize = 5;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_answer_is_that_of_one_list_while_lists_change_and_processes_die() -> Result<()> {
-    let lists = Lists::new(7);
-    let first = lists.full(NUMBERS);
-    let second = lists.next(&first, 20);
-    let third = Lists::new(8).next(&second, 50);
-    let (one, other) = (lists.changes(&third, CHANGES), Lists::new(9).changes(&third, CHANGES));
-    let changed = one.apply(&third);
-    let changed_again = other.apply(&changed);
-    let states = vec![first, second, third, changed.clone(), changed_again, changed];
-    let states = Arc::new(States::new(states));
-    let day = |ago: i32| today().checked_sub(ago.days()).expect("a day");
+async fn bulk_checks_see_one_list_version_during_imports_and_crashes() -> Result<()> {
+    let generator = ListGenerator::new(7);
+    let first = generator.full(LIST_SIZE);
+    let second = generator.next_version(&first, 20);
+    let third = ListGenerator::new(8).next_version(&second, 50);
+    let (first_changes, second_changes) =
+        (generator.changes(&third, CHANGE_LIST_SIZE), ListGenerator::new(9).changes(&third, CHANGE_LIST_SIZE));
+    let changed = first_changes.apply(&third);
+    let changed_again = second_changes.apply(&changed);
+    let versions = vec![first, second, third, changed.clone(), changed_again, changed];
+    let versions = Arc::new(VersionTracker::new(versions));
+    let day = |days_ago: i32| today().checked_sub(days_ago.days()).expect("the date should be in range");
 
-    let mut cluster = Cluster::start_in(Size::default(), &mut LoopbackWith(Role::Meta, "DNC_SHARDS", "16")).await?;
+    let mut cluster =
+        Cluster::start_in(ClusterSize::default(), &mut LoopbackWith(Role::Meta, "DNC_SHARDS", "16")).await?;
     let routers = [cluster.router(0).await?, cluster.router(1).await?];
-    let loaded = load(&routers[0], &full_files(states.held(FIRST), day(4))).await?;
-    ensure!(loaded.numbers == NUMBERS as u64, "{loaded:?}");
-    let asking = Asking::start(&states, &routers);
+    let imported = import_federal(&routers[0], &full_files(versions.contents(FIRST), day(4))).await?;
+    ensure!(imported.numbers == LIST_SIZE as u64, "{imported:?}");
+    let background = BackgroundChecks::start(&versions, &routers);
 
-    // A node dies while the second list is loaded, and comes back.
-    states.begin(SECOND);
-    let files = full_files(states.held(SECOND), day(3));
-    let loading = routers[1].import_reaching(into_registry("federal"), &files, v1::ImportPhase::Staging).await?;
+    // Kill and restart a node during the second import.
+    versions.mark_started(SECOND);
+    let files = full_files(versions.contents(SECOND), day(3));
+    let importing = routers[1].import_until_phase(import_header("federal"), &files, v1::ImportPhase::Staging).await?;
     cluster.nodes[0].kill9()?;
-    cluster.nodes[0].run()?;
-    let loaded = result_of(loading).await.context("load the second list")?;
-    states.done(SECOND);
-    ensure!(loaded.numbers == NUMBERS as u64 && loaded.added == loaded.dropped, "{loaded:?}");
+    cluster.nodes[0].spawn()?;
+    let imported = import_result(importing).await.context("load the second list")?;
+    versions.mark_acknowledged(SECOND);
+    ensure!(imported.numbers == LIST_SIZE as u64 && imported.added == imported.dropped, "{imported:?}");
     cluster.wait_ready(Duration::from_secs(60)).await?;
 
-    // The router that loads the third list dies: nothing has changed, or all of it. Then it is loaded again.
-    states.begin(THIRD);
-    let files = full_files(states.held(THIRD), day(2));
+    // Kill the router during the third import, which must apply completely or not at all. Then retry the import.
+    versions.mark_started(THIRD);
+    let files = full_files(versions.contents(THIRD), day(2));
     let staging = v1::ImportPhase::Staging;
-    let loading = routers[0].import_reaching(into_registry("federal"), &files, staging).await?;
+    let importing = routers[0].import_until_phase(import_header("federal"), &files, staging).await?;
     cluster.routers[0].kill9()?;
-    let cut_off = result_of(loading).await;
-    ensure!(cut_off.is_err(), "the router died: {cut_off:?}");
-    let loaded = load(&routers[1], &files).await.context("load the third list again")?;
-    states.done(THIRD);
-    ensure!(loaded.numbers == NUMBERS as u64, "{loaded:?}");
-    cluster.routers[0].run()?;
+    let interrupted = import_result(importing).await;
+    ensure!(interrupted.is_err(), "the import should fail when its router is killed: {interrupted:?}");
+    let imported = import_federal(&routers[1], &files).await.context("load the third list again")?;
+    versions.mark_acknowledged(THIRD);
+    ensure!(imported.numbers == LIST_SIZE as u64, "{imported:?}");
+    cluster.routers[0].spawn()?;
     cluster.wait_ready(Duration::from_secs(60)).await?;
 
-    for (changes, state, ago) in [(&one, CHANGED, 1), (&other, CHANGED_AGAIN, 0)] {
-        states.begin(state);
-        let loaded = load(&routers[1], &changes.files(day(ago))).await.context("load a change list")?;
-        states.done(state);
-        ensure!(loaded.numbers == states.held(state).len() as u64, "{loaded:?}");
+    for (changes, version, days_ago) in [(&first_changes, CHANGED, 1), (&second_changes, CHANGED_AGAIN, 0)] {
+        versions.mark_started(version);
+        let imported =
+            import_federal(&routers[1], &changes.files(day(days_ago))).await.context("load a change list")?;
+        versions.mark_acknowledged(version);
+        ensure!(imported.numbers == versions.contents(version).len() as u64, "{imported:?}");
     }
 
-    states.begin(ROLLED_BACK);
+    versions.mark_started(ROLLED_BACK);
     let rolled_back = routers[1].rollback("federal").await?;
-    states.done(ROLLED_BACK);
-    ensure!(rolled_back.numbers == states.held(ROLLED_BACK).len() as u64, "{rolled_back:?}");
+    versions.mark_acknowledged(ROLLED_BACK);
+    ensure!(rolled_back.numbers == versions.contents(ROLLED_BACK).len() as u64, "{rolled_back:?}");
 
-    let checks = asking.stop().await?;
-    ensure!(checks >= LEAST_CHECKS, "only {checks} checks were answered meanwhile");
+    let checks = background.stop().await?;
+    ensure!(checks >= MIN_CHECKS, "only {checks} background checks completed");
     let router = cluster.router(0).await?;
-    let asked = ask_for_everything(&router, &states).await?;
-    println!("{checks} bulk checks of {BULK} meanwhile, {asked} numbers at the end, no difference");
-    let name = cluster.name().await?;
-    cluster.wait_level(&name).await?;
-    cluster.compare_replicas(&name).await?;
+    let checked = verify_all_numbers(&router, &versions).await?;
+    println!("{checks} bulk checks of {BULK_SIZE} in the background, {checked} numbers at the end, no mismatch");
+    let cluster_id = cluster.id().await?;
+    cluster.wait_in_sync(&cluster_id).await?;
+    cluster.compare_replicas(&cluster_id).await?;
     cluster.passed()
 }
 
-async fn load(router: &Router, files: &[Upload]) -> Result<v1::ImportResult> {
-    Ok(router.import(into_registry("federal"), files).await?)
+async fn import_federal(router: &RouterClient, files: &[Upload]) -> Result<v1::ImportResult> {
+    Ok(router.import(import_header("federal"), files).await?)
 }
 
-/// Checks that go on until they are told to stop.
-struct Asking {
+/// Tasks that send bulk checks and verify the results until they are stopped.
+struct BackgroundChecks {
     stop: CancellationToken,
-    answered: Arc<AtomicUsize>,
+    verified: Arc<AtomicUsize>,
     tasks: Vec<JoinHandle<Result<()>>>,
 }
 
-impl Asking {
-    fn start(states: &Arc<States>, routers: &[Router]) -> Asking {
-        let (stop, answered) = (CancellationToken::new(), Arc::new(AtomicUsize::new(0)));
+impl BackgroundChecks {
+    fn start(versions: &Arc<VersionTracker>, routers: &[RouterClient]) -> BackgroundChecks {
+        let (stop, verified) = (CancellationToken::new(), Arc::new(AtomicUsize::new(0)));
         let tasks = routers
             .iter()
             .zip(1u64..)
             .map(|(router, seed)| {
-                let (router, states) = (router.clone(), Arc::clone(states));
-                let (stop, answered) = (stop.clone(), Arc::clone(&answered));
+                let (router, versions) = (router.clone(), Arc::clone(versions));
+                let (stop, verified) = (stop.clone(), Arc::clone(&verified));
                 tokio::spawn(async move {
                     let mut round = 0;
                     while !stop.is_cancelled() {
                         round += 1;
-                        let numbers = pick(&states, seed * 1_000_003 + round);
-                        let from = states.acknowledged();
-                        // A router that was killed answers nothing, and one that has just started does not know
-                        // yet: callers ask another one then; that is not what is looked at here.
+                        let numbers = pick_numbers(&versions, seed * 1_000_003 + round);
+                        let min_version = versions.acknowledged();
+                        // A killed router does not respond, and one that has just started returns UNKNOWN. Real clients
+                        // would fail over, which is not what this test verifies.
                         let unavailable = Verdict::Unknown(Cause::Unavailable);
-                        let answers = match ask(&router, &numbers).await {
-                            Ok(answers) if answers.iter().all(|(_, verdict)| *verdict != unavailable) => answers,
+                        let verdicts = match bulk_check(&router, &numbers).await {
+                            Ok(verdicts) if verdicts.iter().all(|(_, verdict)| *verdict != unavailable) => verdicts,
                             Ok(_) | Err(_) => {
                                 tokio::time::sleep(Duration::from_millis(50)).await;
                                 continue;
                             }
                         };
-                        states.judge(from, answers)?;
-                        answered.fetch_add(1, Ordering::Relaxed);
+                        versions.verify(min_version, verdicts)?;
+                        verified.fetch_add(1, Ordering::Relaxed);
                     }
                     Ok(())
                 })
             })
             .collect();
-        Asking { stop, answered, tasks }
+        BackgroundChecks { stop, verified, tasks }
     }
 
-    /// How many were answered, all of them rightly.
+    /// Stops the tasks and returns how many bulk checks they verified. Fails if any result was wrong.
     async fn stop(self) -> Result<usize> {
         self.stop.cancel();
         for task in self.tasks {
             task.await??;
         }
-        Ok(self.answered.load(Ordering::Relaxed))
+        Ok(self.verified.load(Ordering::Relaxed))
     }
 }
 
-/// Numbers of which many are on one list and not on another.
-fn pick(states: &States, seed: u64) -> Vec<u64> {
-    let dice = Lists::new(seed);
-    let from = |held: &Held, at: u64| held[usize::try_from(dice.number(at)).expect("64 bits") % held.len()];
-    let mut picked: Vec<u64> = Vec::with_capacity(BULK);
-    for at in 0u64.. {
-        let number = match at % 8 {
-            0 => dice.number(at),
-            state => from(states.held(state as usize % (ROLLED_BACK + 1)), at),
+/// Picks the numbers for a bulk check, many of which are in some list versions but not in others.
+fn pick_numbers(versions: &VersionTracker, seed: u64) -> Vec<u64> {
+    let rng = ListGenerator::new(seed);
+    let sample = |contents: &ListContents, index: u64| {
+        contents[usize::try_from(rng.number(index)).expect("usize is 64 bits") % contents.len()]
+    };
+    let mut picked: Vec<u64> = Vec::with_capacity(BULK_SIZE);
+    for index in 0u64.. {
+        let number = match index % 8 {
+            0 => rng.number(index),
+            version => sample(versions.contents(version as usize % (ROLLED_BACK + 1)), index),
         };
-        picked.extend(askable(number).map(|_| number));
-        if picked.len() == BULK {
+        picked.extend(checkable(number).map(|_| number));
+        if picked.len() == BULK_SIZE {
             break;
         }
     }
     picked
 }
 
-async fn ask(router: &Router, numbers: &[u64]) -> Result<Vec<(u64, Verdict)>> {
+async fn bulk_check(router: &RouterClient, numbers: &[u64]) -> Result<Vec<(u64, Verdict)>> {
     let texts: Vec<String> = numbers.iter().map(|number| format!("+{number}")).collect();
-    let answered = router.bulk(&texts).await?;
-    ensure!(answered.results.len() == numbers.len(), "as many answers as numbers");
-    let revisions: Vec<u64> = answered.results.iter().map(|result| result.revision).collect();
-    ensure!(revisions.iter().all(|revision| *revision == answered.revision), "one bulk, one revision: {revisions:?}");
-    numbers.iter().zip(&answered.results).map(|(number, result)| Ok((*number, verdict(result)?))).collect()
+    let response = router.bulk_check(&texts).await?;
+    ensure!(response.results.len() == numbers.len(), "expected 1 result per number");
+    let revisions: Vec<u64> = response.results.iter().map(|result| result.revision).collect();
+    ensure!(revisions.iter().all(|revision| *revision == response.revision), "mixed revisions: {revisions:?}");
+    numbers.iter().zip(&response.results).map(|(number, result)| Ok((*number, verdict(result)?))).collect()
 }
 
-/// Every number that was ever on a list, held against the last truth; how many they were.
-async fn ask_for_everything(router: &Router, states: &States) -> Result<usize> {
-    let mut all: Vec<u64> = (FIRST..=ROLLED_BACK).flat_map(|state| states.held(state).iter().copied()).collect();
+/// Verifies every number from any version against the final version, and returns how many it checked.
+async fn verify_all_numbers(router: &RouterClient, versions: &VersionTracker) -> Result<usize> {
+    let mut all: Vec<u64> =
+        (FIRST..=ROLLED_BACK).flat_map(|version| versions.contents(version).iter().copied()).collect();
     all.sort_unstable();
     all.dedup();
-    all.retain(|number| askable(*number).is_some());
+    all.retain(|number| checkable(*number).is_some());
     for numbers in all.chunks(10_000) {
-        let answers = ask(router, numbers).await?;
-        states.judge(ROLLED_BACK, answers)?;
+        let verdicts = bulk_check(router, numbers).await?;
+        versions.verify(ROLLED_BACK, verdicts)?;
     }
     Ok(all.len())
 }

@@ -1,13 +1,17 @@
-//! Clusters of real processes. All tests are one program, for each more takes its time to link; they run one at a time.
+//! Tests on clusters of real processes. They share one test binary to save link time. Under `cargo test`, they run one
+//! at a time.
 
 mod adapters;
 mod api;
 mod audit;
+mod authenticated_cli;
 mod authentication;
 mod backup;
 mod bad_input;
-mod bulks;
+mod bulk_writes;
 mod calls;
+mod cli_mistakes;
+mod cli_usability;
 mod clocks;
 mod continuous_backup;
 mod coverage;
@@ -15,30 +19,27 @@ mod crates;
 mod erase;
 mod events;
 mod every_api;
-mod guarded;
+mod import_guards;
 mod joining;
 mod kill;
 mod lists;
-mod loads;
 mod memory;
 mod meta_down;
 mod moves;
 mod opt_outs;
-mod ordinary;
 mod packed;
 mod policies;
 mod privacy;
-mod prompt;
+mod random_actions;
 mod readme;
 mod recover;
 mod released;
 mod repair;
 mod restart;
-mod routine;
 mod scrub;
-mod securing;
 mod sync;
 mod tls;
+mod tls_migration;
 mod traces;
 mod two_routers;
 mod upgrade;

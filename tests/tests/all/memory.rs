@@ -1,8 +1,8 @@
-//! No request, and no number of them, exhausts a router's memory.
+//! Oversized requests, single or concurrent, do not exhaust a router's memory.
 
 use anyhow::{Result, ensure};
 use dnc_proto::endpoint;
-use dnc_tests::cluster::{Cluster, Size};
+use dnc_tests::cluster::{Cluster, ClusterSize};
 use dnc_tests::{http, numbers};
 use futures::future::try_join_all;
 use http_body_util::{BodyExt, Full};
@@ -11,9 +11,9 @@ use tonic::codegen::Service;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-const CAP: u64 = 1 << 30;
+const MAX_ROUTER_MEMORY_BYTES: u64 = 1 << 30;
 
-/// A gRPC message of about this size that repeats an empty item of a field.
+/// Builds a gRPC message of about `bytes` bytes that consists of empty items of the repeated field `field`.
 fn flood(field: u8, bytes: usize) -> Bytes {
     let message = [field << 3 | 2, 0].repeat(bytes / 2);
     [&[0][..], &u32::try_from(message.len()).expect("16 MiB at most").to_be_bytes(), &message].concat().into()
@@ -32,16 +32,17 @@ async fn call(mut channel: Channel, path: &str, message: Bytes) -> Result<Code> 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_method_at_its_size_limit_is_rejected_and_the_router_stays_under_one_gibibyte() -> Result<()> {
-    let cluster = Cluster::start_in(Size { meta: 1, nodes: 3, routers: 1 }, &mut dnc_tests::cluster::Loopback).await?;
+    let cluster =
+        Cluster::start_in(ClusterSize { meta: 1, nodes: 3, routers: 1 }, &mut dnc_tests::cluster::Loopback).await?;
     let router = cluster.router(0).await?;
     let mut flooded = 0;
     for method in endpoint::all().filter(|endpoint| endpoint.path.starts_with("/dnc.v1.")) {
         let code = call(router.channel(), method.path, flood(1, (16 << 20) + 2)).await?;
         ensure!([Code::OutOfRange, Code::InvalidArgument].contains(&code), "{} over its limit: {code:?}", method.path);
-        // The fields that would take more memory than their bytes: those that the declaration counts.
-        let is_counted =
+        // Find the fields with a declared item limit. They take more memory when decoded than on the wire.
+        let has_item_limit =
             |field: &u8| method.request.count(&flood(*field, 400_000)[5..], &mut Default::default()).is_err();
-        for field in (1..16).filter(is_counted) {
+        for field in (1..16).filter(has_item_limit) {
             for bytes in [4 << 20, 16 << 20] {
                 let code = call(router.channel(), method.path, flood(field, bytes)).await?;
                 ensure!(
@@ -56,9 +57,10 @@ async fn every_method_at_its_size_limit_is_rejected_and_the_router_stays_under_o
     ensure!(flooded >= 15, "only {flooded} repeated fields were found");
 
     let (message, json) = (flood(1, 16 << 20), Bytes::from(format!("{{\"items\":[{}{{}}]}}", "{},".repeat(5_000_000))));
-    let at_once = (0..80).map(async |_| {
-        let own = cluster.router(0).await?;
-        let code = call(own.channel(), "/dnc.v1.SuppressionService/BulkAddSuppressions", message.clone()).await?;
+    let concurrent = (0..80).map(async |_| {
+        let connection = cluster.router(0).await?;
+        let code =
+            call(connection.channel(), "/dnc.v1.SuppressionService/BulkAddSuppressions", message.clone()).await?;
         ensure!([Code::ResourceExhausted, Code::InvalidArgument].contains(&code), "{code:?}");
         let headers = [("content-type", "application/json")];
         // A rejection can close the connection while the body is being sent.
@@ -67,10 +69,10 @@ async fn every_method_at_its_size_limit_is_rejected_and_the_router_stays_under_o
         ensure!(reply.is_err() || reply.is_ok_and(|reply| [413, 429].contains(&reply.status)));
         Ok(())
     });
-    try_join_all(at_once).await?;
+    try_join_all(concurrent).await?;
 
     router.suppress(&numbers::number(312, 142).to_string(), "").await?;
     let (_, peak) = cluster.routers[0].memory()?;
-    ensure!(peak < CAP, "the router's peak memory was {peak} bytes");
+    ensure!(peak < MAX_ROUTER_MEMORY_BYTES, "the router's peak memory was {peak} bytes");
     cluster.passed()
 }

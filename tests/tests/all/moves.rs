@@ -1,5 +1,5 @@
-//! Replicas move and processes stop in order while checks and opt-outs go on: no check fails, nothing acknowledged is lost, and who is
-//! exempted stays so.
+//! Moves replicas and gracefully restarts processes during checks and opt-outs. No check may fail, no acknowledged
+//! write may be lost, and exemptions must stay in effect.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,203 +11,202 @@ use dnc_proto::v1::{
     ApplyPlanRequest, BulkCheckRequest, BulkGrantExemptionsRequest, BulkItem, DrainNodeRequest, GrantExemptionRequest,
     PlanProgress, ReplaceNodeRequest, Verdict,
 };
-use dnc_tests::cluster::{Cluster, ClusterName, Contact, LoopbackWith, READY_LIMIT, Size, Victim};
-use dnc_tests::numbers::{Numbers, covered, list_file, number, today};
+use dnc_tests::cluster::{Cluster, ClusterId, ClusterSize, LoopbackWith, ProcessRef, READY_TIMEOUT, RouterEndpoint};
+use dnc_tests::numbers::{TestNumbers, covered, list_file, number, today};
 use dnc_tests::process::Role;
 use dnc_tests::wait::until;
-use dnc_tests::workload::{Load, Routers, Workload};
+use dnc_tests::workload::{ClusterTarget, Workload, WorkloadConfig};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-/// How long a plan may take on a machine that is busy.
-const PLAN_LIMIT: Duration = Duration::from_secs(240);
-/// How long a process may take to end when it is asked to.
-const END_LIMIT: Duration = Duration::from_secs(20);
+/// How long a rebalancing plan may take on a busy machine.
+const PLAN_TIMEOUT: Duration = Duration::from_secs(240);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
 /// Replicas of each shard.
 const REPLICAS: usize = 3;
-/// The line of each area code that is on its list and exempted. The load asks for no such line.
-const EXEMPTED: u16 = 190;
+/// The last 4 digits of the listed but exempt number in each area code. The workload never checks these numbers.
+const EXEMPT_LINE: u16 = 190;
 
-/// Numbers that are on a list and exempted, asked again and again. None of them is ever LISTED.
-struct Exempted {
-    asking: JoinHandle<Result<u64>>,
-    end: CancellationToken,
+/// A task that repeatedly checks listed numbers that have exemptions, and fails if one is ever LISTED.
+struct ExemptionMonitor {
+    task: JoinHandle<Result<u64>>,
+    stop: CancellationToken,
 }
 
-/// A cluster under load.
-struct Busy {
+struct ClusterUnderLoad {
     cluster: Cluster,
-    name: ClusterName,
-    contacts: Vec<Contact>,
+    cluster_id: ClusterId,
+    endpoints: Vec<RouterEndpoint>,
     client: Client,
     workload: Workload,
-    exempted: Exempted,
+    exemption_monitor: ExemptionMonitor,
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_joins_and_another_one_leaves_though_who_carries_it_out_is_killed() -> Result<()> {
-    let mut busy = Busy::start().await?;
-    let newcomer = busy.cluster.add_node().await?;
-    let started = busy.client.apply_plan(ApplyPlanRequest::default()).await?;
-    let grown = busy.ended(&started.plan.context("the new node takes a share")?).await?;
-    ensure!(grown.dropped == 0, "{grown:?}");
-    let held = busy.held().await?;
-    let (least, most) = (held.values().min().copied(), held.values().max().copied());
-    ensure!(held.len() == 4 && most <= least.map(|least| least + 1), "not even: {held:?}");
+async fn node_joins_and_another_drains_despite_meta_leader_crash() -> Result<()> {
+    let mut fixture = ClusterUnderLoad::start().await?;
+    let new_node = fixture.cluster.add_node().await?;
+    let started = fixture.client.apply_plan(ApplyPlanRequest::default()).await?;
+    let rebalanced = fixture.wait_plan_finished(&started.plan.context("adding a node should create a plan")?).await?;
+    ensure!(rebalanced.dropped == 0, "{rebalanced:?}");
+    let counts = fixture.replica_counts().await?;
+    let (min, max) = (counts.values().min().copied(), counts.values().max().copied());
+    ensure!(counts.len() == 4 && max <= min.map(|min| min + 1), "unbalanced: {counts:?}");
 
-    let leaver = 0;
-    let node = busy.cluster.node_id(leaver).await?;
-    let started = busy.client.drain_node(DrainNodeRequest { node, ..DrainNodeRequest::default() }).await?;
-    let plan = started.plan.context("a node that holds replicas has to give them away")?;
-    busy.begun(&plan).await?;
-    let leader = until(READY_LIMIT, "a meta leader", || async { Ok(busy.cluster.meta_leader().await) }).await?;
-    let voter = Victim { role: Role::Meta, index: leader };
-    busy.cluster.process(voter).kill9()?;
-    // Its successor finds out by itself how far each move is.
-    let drained = busy.ended(&plan).await?;
+    let leaving_node = 0;
+    let node = fixture.cluster.node_id(leaving_node).await?;
+    let started = fixture.client.drain_node(DrainNodeRequest { node, ..DrainNodeRequest::default() }).await?;
+    let plan = started.plan.context("draining a node with replicas should create a plan")?;
+    fixture.wait_plan_in_progress(&plan).await?;
+    let leader = until(READY_TIMEOUT, "a meta leader", || async { Ok(fixture.cluster.meta_leader().await) }).await?;
+    let voter = ProcessRef { role: Role::Meta, index: leader };
+    fixture.cluster.process(voter).kill9()?;
+    // The new meta leader determines the progress of each move and continues the plan.
+    let drained = fixture.wait_plan_finished(&plan).await?;
     ensure!(drained.dropped == 0 && drained.done == plan.moves, "{drained:?}");
-    busy.cluster.process(voter).run()?;
-    busy.cluster.process(voter).wait_ready(READY_LIMIT).await?;
+    fixture.cluster.process(voter).spawn()?;
+    fixture.cluster.process(voter).wait_ready(READY_TIMEOUT).await?;
 
-    busy.client.retire_node(node).await?;
-    ensure!(!busy.held().await?.contains_key(&leaver), "a retired node holds replicas");
-    let mut process = busy.cluster.forget_node(leaver)?;
-    let catalog = busy.cluster.catalog().await?;
+    fixture.client.retire_node(node).await?;
+    ensure!(!fixture.replica_counts().await?.contains_key(&leaving_node), "a retired node holds replicas");
+    let mut process = fixture.cluster.forget_node(leaving_node)?;
+    let catalog = fixture.cluster.catalog().await?;
     ensure!(!catalog.nodes.contains_key(&node), "the catalog still has node {node}");
-    process.terminate(END_LIMIT).await?;
-    ensure!(busy.held().await?.keys().any(|at| *at == newcomer));
-    busy.judge(REPLICAS).await
+    process.terminate(EXIT_TIMEOUT).await?;
+    ensure!(fixture.replica_counts().await?.keys().any(|index| *index == new_node));
+    fixture.verify(REPLICAS).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_is_drained_while_another_one_is_killed() -> Result<()> {
-    let mut busy = Busy::start().await?;
-    busy.cluster.add_node().await?;
-    let node = busy.cluster.node_id(0).await?;
-    let started = busy.client.drain_node(DrainNodeRequest { node, ..DrainNodeRequest::default() }).await?;
-    let plan = started.plan.context("a node that holds replicas has to give them away")?;
-    busy.begun(&plan).await?;
-    busy.cluster.nodes[1].kill9()?;
-    // It stays away until every shard that moves had to do without it.
-    until(PLAN_LIMIT, "moves without the killed node", || async {
-        let now = busy.progress(&plan).await?;
-        Ok((now.done > plan.moves / 2 || now.ended_at.is_some()).then_some(()))
+async fn node_drains_while_another_is_down() -> Result<()> {
+    let mut fixture = ClusterUnderLoad::start().await?;
+    fixture.cluster.add_node().await?;
+    let node = fixture.cluster.node_id(0).await?;
+    let started = fixture.client.drain_node(DrainNodeRequest { node, ..DrainNodeRequest::default() }).await?;
+    let plan = started.plan.context("draining a node with replicas should create a plan")?;
+    fixture.wait_plan_in_progress(&plan).await?;
+    fixture.cluster.nodes[1].kill9()?;
+    // Keep the node down until more than half of the moves are done, so that they must succeed without it.
+    until(PLAN_TIMEOUT, "moves without the killed node", || async {
+        let progress = fixture.progress(&plan).await?;
+        Ok((progress.done > plan.moves / 2 || progress.ended_at.is_some()).then_some(()))
     })
     .await?;
-    busy.cluster.nodes[1].run()?;
-    let drained = busy.ended(&plan).await?;
+    fixture.cluster.nodes[1].spawn()?;
+    let drained = fixture.wait_plan_finished(&plan).await?;
     ensure!(drained.dropped == 0, "{drained:?}");
-    ensure!(!busy.held().await?.contains_key(&0), "a drained node holds replicas");
-    busy.judge(REPLICAS).await
+    ensure!(!fixture.replica_counts().await?.contains_key(&0), "a drained node holds replicas");
+    fixture.verify(REPLICAS).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_replicas_of_a_lost_node_are_made_anew_elsewhere() -> Result<()> {
-    let mut busy = Busy::start().await?;
-    busy.cluster.add_node().await?;
-    let lost = busy.cluster.node_id(2).await?;
-    busy.cluster.nodes[2].kill9()?;
-    let (volume, mislaid) = (busy.cluster.nodes[2].data.clone(), busy.cluster.folder().join("mislaid"));
-    std::fs::rename(&volume, &mislaid).context("lose a data folder")?;
+async fn lost_node_replicas_are_rebuilt_elsewhere() -> Result<()> {
+    let mut fixture = ClusterUnderLoad::start().await?;
+    fixture.cluster.add_node().await?;
+    let lost = fixture.cluster.node_id(2).await?;
+    fixture.cluster.nodes[2].kill9()?;
+    let (volume, moved_dir) = (fixture.cluster.nodes[2].data_dir.clone(), fixture.cluster.dir().join("mislaid"));
+    std::fs::rename(&volume, &moved_dir).context("move the data directory away")?;
     let request = ReplaceNodeRequest { node: lost, ..ReplaceNodeRequest::default() };
-    let plan = busy.client.replace_node(request).await?.plan.context("it held replicas")?;
-    let replaced = busy.ended(&plan).await?;
+    let plan = fixture.client.replace_node(request).await?.plan.context("the node should have replicas")?;
+    let replaced = fixture.wait_plan_finished(&plan).await?;
     ensure!(replaced.dropped == 0, "{replaced:?}");
-    busy.client.retire_node(lost).await?;
-    let newest = busy.cluster.catalog().await?.nodes.keys().copied().max().context("nodes are left")?;
+    fixture.client.retire_node(lost).await?;
+    let newest = fixture.cluster.catalog().await?.nodes.keys().copied().max().context("the catalog has no nodes")?;
 
-    // The volume turns up again: it is nobody's any more, and whoever starts on it is told so.
-    std::fs::rename(&mislaid, &volume).context("find the data folder again")?;
-    busy.cluster.nodes[2].run()?;
-    let status = busy.cluster.nodes[2].ended(END_LIMIT).await?;
-    let told = busy.cluster.nodes[2].log_text()?.contains(&format!("node {lost}, which was removed"));
-    ensure!(!status.success() && told, "it ended with {status}, and was told: {told}");
+    // The lost volume reappears. Its node was removed, so a process that starts on it exits with an error.
+    std::fs::rename(&moved_dir, &volume).context("move the data directory back")?;
+    fixture.cluster.nodes[2].spawn()?;
+    let status = fixture.cluster.nodes[2].wait_exit(EXIT_TIMEOUT).await?;
+    let logged = fixture.cluster.nodes[2].log_text()?.contains(&format!("node {lost}, which was removed"));
+    ensure!(!status.success() && logged, "the node exited with {status}; removal logged: {logged}");
 
-    // What comes back at its place is another node, and the only one that was made since.
-    std::fs::remove_dir_all(&volume).context("delete the data folder")?;
-    busy.cluster.nodes[2].run()?;
-    busy.cluster.nodes[2].wait_ready(READY_LIMIT).await?;
-    let back = busy.cluster.node_id(2).await?;
-    ensure!(back == newest + 1, "it is node {back}, and the newest before was {newest}");
-    busy.judge(REPLICAS).await
+    // With an empty data directory, the process joins as a new node. The failed start did not use up a node ID.
+    std::fs::remove_dir_all(&volume).context("delete the data directory")?;
+    fixture.cluster.nodes[2].spawn()?;
+    fixture.cluster.nodes[2].wait_ready(READY_TIMEOUT).await?;
+    let new_id = fixture.cluster.node_id(2).await?;
+    ensure!(new_id == newest + 1, "the new node has ID {new_id}, and the previous highest ID was {newest}");
+    fixture.verify(REPLICAS).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cancelled_plan_leaves_every_shard_with_all_its_replicas() -> Result<()> {
-    let mut busy = Busy::start().await?;
-    busy.cluster.add_node().await?;
-    let node = busy.cluster.node_id(0).await?;
-    let started = busy.client.drain_node(DrainNodeRequest { node, ..DrainNodeRequest::default() }).await?;
-    let plan = started.plan.context("a node that holds replicas has to give them away")?;
-    busy.begun(&plan).await?;
-    busy.client.cancel_plan(&plan.plan_id).await?;
-    let ended = busy.ended(&plan).await?;
-    ensure!(ended.dropped > 0 && ended.done + ended.dropped == plan.moves, "{ended:?}");
-    let serving = busy.client.recommission_node(node).await?;
+async fn canceled_plan_leaves_every_shard_fully_replicated() -> Result<()> {
+    let mut fixture = ClusterUnderLoad::start().await?;
+    fixture.cluster.add_node().await?;
+    let node = fixture.cluster.node_id(0).await?;
+    let started = fixture.client.drain_node(DrainNodeRequest { node, ..DrainNodeRequest::default() }).await?;
+    let plan = started.plan.context("draining a node with replicas should create a plan")?;
+    fixture.wait_plan_in_progress(&plan).await?;
+    fixture.client.cancel_plan(&plan.plan_id).await?;
+    let finished = fixture.wait_plan_finished(&plan).await?;
+    ensure!(finished.dropped > 0 && finished.done + finished.dropped == plan.moves, "{finished:?}");
+    let serving = fixture.client.recommission_node(node).await?;
     ensure!(serving.duty == "serving", "{serving:?}");
-    busy.judge(REPLICAS).await
+    fixture.verify(REPLICAS).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_check_fails_while_every_process_is_restarted_in_turn() -> Result<()> {
-    let mut busy = Busy::start().await?;
-    for victim in busy.cluster.size().victims() {
-        let process = busy.cluster.process(victim);
-        let status = process.terminate(END_LIMIT).await?;
-        ensure!(status.success(), "{victim} ended with {status}");
-        process.run()?;
-        process.wait_ready(READY_LIMIT).await?;
+async fn no_check_fails_during_rolling_restart() -> Result<()> {
+    let mut fixture = ClusterUnderLoad::start().await?;
+    for victim in fixture.cluster.size().process_refs() {
+        let process = fixture.cluster.process(victim);
+        let status = process.terminate(EXIT_TIMEOUT).await?;
+        ensure!(status.success(), "{victim} exited with {status}");
+        process.spawn()?;
+        process.wait_ready(READY_TIMEOUT).await?;
         if victim.role == Role::Node {
-            busy.cluster.wait_caught_up(&busy.name, victim.index).await?;
+            fixture.cluster.wait_caught_up(&fixture.cluster_id, victim.index).await?;
         }
     }
-    busy.judge(REPLICAS).await
+    fixture.verify(REPLICAS).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_zone_that_was_lost_gets_its_replicas_back_so_that_another_one_can_be_lost() -> Result<()> {
+async fn recovered_zone_regains_replicas_so_another_zone_can_fail() -> Result<()> {
     let mut cluster =
-        Cluster::start_in(Size::default(), &mut LoopbackWith(Role::Meta, "DNC_REPLACE_AFTER_S", "10")).await?;
+        Cluster::start_in(ClusterSize::default(), &mut LoopbackWith(Role::Meta, "DNC_REPLACE_AFTER_S", "10")).await?;
     let spare = cluster.add_node().await?;
     cluster.nodes[spare].set_flag("--zone", "zone-0")?;
-    cluster.nodes[spare].restart(READY_LIMIT).await?;
+    cluster.nodes[spare].restart(READY_TIMEOUT).await?;
     for voter in &mut cluster.meta {
-        voter.set_variable("DNC_ZONE", &format!("zone-{}", voter.index));
-        voter.restart(READY_LIMIT).await?;
+        voter.set_env("DNC_ZONE", &format!("zone-{}", voter.index));
+        voter.restart(READY_TIMEOUT).await?;
     }
-    let mut busy = Busy::load(cluster).await?;
-    busy.survives_any_zone().await?;
+    let mut fixture = ClusterUnderLoad::start_workload(cluster).await?;
+    fixture.wait_zone_tolerant().await?;
 
-    busy.cluster.nodes[2].kill9()?;
-    busy.cluster.meta[2].kill9()?;
-    until(PLAN_LIMIT, "the zone's replicas to be rebuilt in another", || async {
-        let status = busy.client.cluster_status().await?;
-        let is_crowded = status.problems.iter().any(|it| it.what.contains("zone \"zone-0\" has too many replicas"));
+    fixture.cluster.nodes[2].kill9()?;
+    fixture.cluster.meta[2].kill9()?;
+    until(PLAN_TIMEOUT, "the zone's replicas to be rebuilt in another", || async {
+        let status = fixture.client.cluster_status().await?;
+        let is_crowded =
+            status.problems.iter().any(|problem| problem.what.contains("zone \"zone-0\" has too many replicas"));
         Ok((is_crowded && status.plan.is_none() && status.shards_under_replicated == 0).then_some(()))
     })
     .await?;
-    busy.cluster.nodes[2].run()?;
-    busy.cluster.meta[2].run()?;
-    busy.survives_any_zone().await?;
+    fixture.cluster.nodes[2].spawn()?;
+    fixture.cluster.meta[2].spawn()?;
+    fixture.wait_zone_tolerant().await?;
 
-    busy.cluster.meta[0].kill9()?;
-    [0, spare].into_iter().try_for_each(|node| busy.cluster.nodes[node].kill9())?;
-    until(READY_LIMIT, "every shard to have a leader without that zone", || async {
-        let status = busy.client.cluster_status().await?;
+    fixture.cluster.meta[0].kill9()?;
+    [0, spare].into_iter().try_for_each(|node| fixture.cluster.nodes[node].kill9())?;
+    until(READY_TIMEOUT, "every shard to have a leader without that zone", || async {
+        let status = fixture.client.cluster_status().await?;
         Ok((status.shards_led == status.shards && status.shards_without_majority == 0).then_some(()))
     })
     .await?;
-    busy.cluster.meta[0].run()?;
-    [0, spare].into_iter().try_for_each(|node| busy.cluster.nodes[node].run())?;
-    busy.survives_any_zone().await?;
-    busy.judge(REPLICAS).await
+    fixture.cluster.meta[0].spawn()?;
+    [0, spare].into_iter().try_for_each(|node| fixture.cluster.nodes[node].spawn())?;
+    fixture.wait_zone_tolerant().await?;
+    fixture.verify(REPLICAS).await
 }
 
-// === impl Exempted ===
+// === impl ExemptionMonitor ===
 
-impl Exempted {
-    /// Exempts these numbers, waits until they are CLEAR, and goes on asking.
-    async fn start(client: Client, numbers: &[PhoneNumber]) -> Result<Exempted> {
+impl ExemptionMonitor {
+    /// Exempts `numbers`, waits until they are CLEAR, and then keeps checking them in the background.
+    async fn start(client: Client, numbers: &[PhoneNumber]) -> Result<ExemptionMonitor> {
         let grant = |number: &PhoneNumber| GrantExemptionRequest {
             phone_number: number.to_string(),
             ground: "consent".into(),
@@ -220,65 +219,66 @@ impl Exempted {
         let granted = client.bulk_grant_exemptions(grants).await?;
         ensure!(granted.results.iter().all(|result| result.error.is_empty()), "{granted:?}");
         let item = |number: &PhoneNumber| BulkItem { phone_number: number.to_string(), ..BulkItem::default() };
-        let all = BulkCheckRequest { items: numbers.iter().map(item).collect(), ..BulkCheckRequest::default() };
-        until(READY_LIMIT, "the exemptions to hold", || async {
-            let answer = client.bulk_check(all.clone()).await?;
-            Ok(answer.results.iter().all(|result| result.may_call).then_some(()))
+        let request = BulkCheckRequest { items: numbers.iter().map(item).collect(), ..BulkCheckRequest::default() };
+        until(READY_TIMEOUT, "the exemptions to take effect", || async {
+            let response = client.bulk_check(request.clone()).await?;
+            Ok(response.results.iter().all(|result| result.may_call).then_some(()))
         })
         .await?;
-        let end = CancellationToken::new();
-        let ended = end.clone();
-        let asking = tokio::spawn(async move {
+        let stop = CancellationToken::new();
+        let stopped = stop.clone();
+        let task = tokio::spawn(async move {
             let mut clear = 0;
-            while !ended.is_cancelled() {
-                for result in client.bulk_check(all.clone()).await?.results {
+            while !stopped.is_cancelled() {
+                for result in client.bulk_check(request.clone()).await?.results {
                     ensure!(result.verdict() != Verdict::Listed, "an exempted number is LISTED: {result:?}");
                     clear += u64::from(result.may_call);
                 }
             }
             Ok(clear)
         });
-        Ok(Exempted { asking, end })
+        Ok(ExemptionMonitor { task, stop })
     }
 
     async fn stop(self) -> Result<()> {
-        self.end.cancel();
-        let clear = self.asking.await??;
-        ensure!(clear > 1_000, "too few answers: {clear}");
+        self.stop.cancel();
+        let clear = self.task.await??;
+        ensure!(clear > 1_000, "too few CLEAR results: {clear}");
         Ok(())
     }
 }
 
-// === impl Busy ===
+// === impl ClusterUnderLoad ===
 
-impl Busy {
-    async fn start() -> Result<Busy> {
+impl ClusterUnderLoad {
+    async fn start() -> Result<ClusterUnderLoad> {
         // The tests cancel and count moves, so plans need more shards than the harness's default.
-        let mut places = LoopbackWith(Role::Meta, "DNC_SHARDS", "16");
-        Busy::load(Cluster::start_in(Size::default(), &mut places).await?).await
+        let mut env = LoopbackWith(Role::Meta, "DNC_SHARDS", "16");
+        ClusterUnderLoad::start_workload(Cluster::start_in(ClusterSize::default(), &mut env).await?).await
     }
 
-    async fn load(cluster: Cluster) -> Result<Busy> {
-        let load = Load::default();
-        let numbers = Numbers::for_clients(load.clients as usize);
-        let name = cluster.name().await?;
+    async fn start_workload(cluster: Cluster) -> Result<ClusterUnderLoad> {
+        let config = WorkloadConfig::default();
+        let numbers = TestNumbers::for_clients(config.clients as usize);
+        let cluster_id = cluster.id().await?;
         let mut files = numbers.list_files();
-        let exempted: Vec<PhoneNumber> = covered().map(|area_code| number(area_code, EXEMPTED)).collect();
+        let exempted: Vec<PhoneNumber> = covered().map(|area_code| number(area_code, EXEMPT_LINE)).collect();
         for ((area_code, number), file) in covered().zip(&exempted).zip(&mut files) {
             file.text.push_str(&list_file(today(), area_code, &[*number]).text);
         }
         cluster.import(&files).await?;
-        let contacts = cluster.contacts();
-        let client = Contact::client(&contacts)?;
-        let exempted = Exempted::start(client.clone(), &exempted).await?;
-        let workload = Workload::start(Routers::for_clients(&contacts, load.clients)?, numbers, load);
-        Ok(Busy { cluster, name, contacts, client, workload, exempted })
+        let endpoints = cluster.router_endpoints();
+        let client = RouterEndpoint::client(&endpoints)?;
+        let exempted = ExemptionMonitor::start(client.clone(), &exempted).await?;
+        let workload = Workload::start(ClusterTarget::for_clients(&endpoints, config.clients)?, numbers, config);
+        Ok(ClusterUnderLoad { cluster, cluster_id, endpoints, client, workload, exemption_monitor: exempted })
     }
 
-    async fn survives_any_zone(&self) -> Result<()> {
-        until(PLAN_LIMIT, "the cluster to tolerate the loss of any zone", || async {
+    async fn wait_zone_tolerant(&self) -> Result<()> {
+        until(PLAN_TIMEOUT, "the cluster to tolerate the loss of any zone", || async {
             let status = self.client.cluster_status().await?;
-            let survives = status.zone_tolerance.is_some_and(|it| it.includes_voters && it.critical_zones.is_empty());
+            let survives =
+                status.zone_tolerance.is_some_and(|zones| zones.includes_voters && zones.critical_zones.is_empty());
             Ok((survives && status.healthy && status.plan.is_none()).then_some(()))
         })
         .await
@@ -286,55 +286,55 @@ impl Busy {
 
     async fn progress(&self, plan: &PlanProgress) -> Result<PlanProgress> {
         let history = self.client.plan_history().await?;
-        history.plans.into_iter().find(|known| known.plan_id == plan.plan_id).context("a plan is not forgotten")
+        history.plans.into_iter().find(|entry| entry.plan_id == plan.plan_id).context("the plan is not in the history")
     }
 
-    /// Waits until some of its moves are done and others are not.
-    async fn begun(&self, plan: &PlanProgress) -> Result<()> {
-        until(PLAN_LIMIT, "a plan to begin", || async {
-            let now = self.progress(plan).await?;
-            Ok((now.done > 0).then_some(()))
+    /// Waits until at least 1 move is done. Fails if the whole plan has already finished.
+    async fn wait_plan_in_progress(&self, plan: &PlanProgress) -> Result<()> {
+        until(PLAN_TIMEOUT, "the plan's first move", || async {
+            let progress = self.progress(plan).await?;
+            Ok((progress.done > 0).then_some(()))
         })
         .await?;
         match self.progress(plan).await?.ended_at {
             None => Ok(()),
-            Some(_) => bail!("the plan had ended before anything could be done to it"),
+            Some(_) => bail!("the plan finished before the test could interrupt it"),
         }
     }
 
-    async fn ended(&self, plan: &PlanProgress) -> Result<PlanProgress> {
-        until(PLAN_LIMIT, "a plan to end", || async {
-            let now = self.progress(plan).await?;
-            Ok(now.ended_at.is_some().then_some(now))
+    async fn wait_plan_finished(&self, plan: &PlanProgress) -> Result<PlanProgress> {
+        until(PLAN_TIMEOUT, "the plan to finish", || async {
+            let progress = self.progress(plan).await?;
+            Ok(progress.ended_at.is_some().then_some(progress))
         })
         .await
     }
 
-    /// How many replicas each node holds, by its own word.
-    async fn held(&self) -> Result<BTreeMap<usize, usize>> {
-        // A replica that was moved away is deleted a moment after the catalog says so.
-        until(READY_LIMIT, "each shard to have its replicas and no other", || async {
-            let shards = self.cluster.replicas(&self.name, false).await?;
+    /// Returns the replica count that each node reports, by node index.
+    async fn replica_counts(&self) -> Result<BTreeMap<usize, usize>> {
+        // A moved replica is deleted shortly after the catalog records the move.
+        until(READY_TIMEOUT, "each shard to have the exact replica count", || async {
+            let shards = self.cluster.replicas(&self.cluster_id, false).await?;
             if shards.is_empty() || shards.values().any(|replicas| replicas.len() != REPLICAS) {
                 return Ok(None);
             }
-            let mut held = BTreeMap::new();
+            let mut counts = BTreeMap::new();
             for node in shards.values().flat_map(BTreeMap::keys) {
-                *held.entry(*node).or_default() += 1;
+                *counts.entry(*node).or_default() += 1;
             }
-            Ok(Some(held))
+            Ok(Some(counts))
         })
         .await
     }
 
-    async fn judge(self, replicas: usize) -> Result<()> {
-        self.exempted.stop().await?;
+    async fn verify(self, replicas: usize) -> Result<()> {
+        self.exemption_monitor.stop().await?;
         let history = self.workload.stop().await?;
-        self.cluster.wait_level_of(&self.name, replicas).await?;
-        let report = history.judge(&Routers::new(&self.contacts)?).await;
-        ensure!(report.holds(), "{report}");
+        self.cluster.wait_in_sync_with(&self.cluster_id, replicas).await?;
+        let report = history.validate(&ClusterTarget::new(&self.endpoints)?).await;
+        ensure!(report.is_valid(), "{report}");
         ensure!(report.counts.checks > 1_000 && report.counts.suppressed > 20, "too little load: {report}");
-        let entries = self.cluster.compare_replicas_of(&self.name, replicas).await?;
+        let entries = self.cluster.compare_replicas_with(&self.cluster_id, replicas).await?;
         ensure!(entries > 0, "the replicas are equal because they are empty");
         self.cluster.passed()
     }

@@ -1,4 +1,4 @@
-//! The manual holds: the commands of the README's tour do what stands beside them, and links and paths lead somewhere.
+//! Tests the documentation: example commands return the verdicts in their comments, and links and source paths resolve.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -7,184 +7,184 @@ use std::process::Output;
 
 use anyhow::{Context, Result, ensure};
 use dnc_tests::binary::dnc;
-use dnc_tests::cluster::{Dev, READY_LIMIT};
+use dnc_tests::cluster::{DevCluster, READY_TIMEOUT};
 use dnc_tests::wait::until;
 use tempfile::TempDir;
 use tokio::process::Command;
 
-/// Pages that say where something is in the code.
-const MAPS: [&str; 3] = ["docs/glossary.md", "docs/adding-a-field.md", "docs/adding-an-endpoint.md"];
+const PAGES_WITH_SOURCE_PATHS: [&str; 3] = ["docs/glossary.md", "docs/adding-a-field.md", "docs/adding-an-endpoint.md"];
 
-fn root() -> PathBuf {
+fn repo_root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
-/// The README's one block of the language `sh`. What builds and starts the program stands in another one.
-fn tour(readme: &str) -> Option<&str> {
-    let (_, rest) = readme.split_once("```sh\n")?;
+/// Returns the page's first `sh` code block. In the README, the build and start commands are in a different block.
+fn first_sh_block(page: &str) -> Option<&str> {
+    let (_, rest) = page.split_once("```sh\n")?;
     Some(rest.split_once("```")?.0)
 }
 
-/// The verdict that a line's remark promises.
-fn promised(line: &str) -> Option<&str> {
-    let remark = line.rsplit_once("# ")?.1;
-    let word = remark.split(|c: char| !c.is_ascii_uppercase()).next()?;
+/// Returns the verdict in the line's trailing comment, if any.
+fn expected_verdict(line: &str) -> Option<&str> {
+    let comment = line.rsplit_once("# ")?.1;
+    let word = comment.split(|c: char| !c.is_ascii_uppercase()).next()?;
     ["CLEAR", "LISTED", "UNKNOWN"].contains(&word).then_some(word)
 }
 
-/// A shell in an empty folder that finds `dnc`.
+/// Runs shell commands in a temporary directory, with `dnc` on the `PATH`.
 pub struct Shell {
-    pub folder: TempDir,
+    pub dir: TempDir,
 }
 
 impl Shell {
     pub fn new() -> Result<Shell> {
-        let folder = tempfile::tempdir()?;
-        fs::create_dir(folder.path().join("bin"))?;
-        symlink(dnc()?, folder.path().join("bin/dnc"))?;
-        Ok(Shell { folder })
+        let dir = tempfile::tempdir()?;
+        fs::create_dir(dir.path().join("bin"))?;
+        symlink(dnc()?, dir.path().join("bin/dnc"))?;
+        Ok(Shell { dir })
     }
 
-    pub async fn run(&self, cluster: &Dev, lines: &str) -> Result<Output> {
-        let path = format!("{}:{}", self.folder.path().join("bin").display(), std::env::var("PATH")?);
+    pub async fn run(&self, cluster: &DevCluster, lines: &str) -> Result<Output> {
+        let path = format!("{}:{}", self.dir.path().join("bin").display(), std::env::var("PATH")?);
         let mut command = Command::new("sh");
-        command.args(["-c", lines]).current_dir(self.folder.path()).env("PATH", path);
-        command.env("XDG_CONFIG_HOME", self.folder.path());
+        command.args(["-c", lines]).current_dir(self.dir.path()).env("PATH", path);
+        command.env("XDG_CONFIG_HOME", self.dir.path());
         command.env("DNC_ROUTER", format!("http://{}", cluster.grpc())).output().await.context("run a shell")
     }
 }
 
 #[tokio::test]
-async fn the_tour_of_the_readme_works_twice() -> Result<()> {
-    let readme = fs::read_to_string(root().join("README.md"))?;
-    let tour = tour(&readme).context("the README has a block of the language sh")?;
-    ensure!(["CLEAR", "LISTED"].iter().all(|verdict| tour.lines().any(|line| promised(line) == Some(verdict))));
+async fn readme_tour_works_twice() -> Result<()> {
+    let readme = fs::read_to_string(repo_root().join("README.md"))?;
+    let tour = first_sh_block(&readme).context("the README has no sh code block")?;
+    ensure!(["CLEAR", "LISTED"].iter().all(|verdict| tour.lines().any(|line| expected_verdict(line) == Some(verdict))));
 
     let shell = Shell::new()?;
-    let cluster = Dev::start(&dnc()?, &shell.folder.path().join("data")).await?;
+    let cluster = DevCluster::start(&dnc()?, &shell.dir.path().join("data")).await?;
     for round in ["first", "second"] {
-        follow(&shell, &cluster, tour).await.with_context(|| format!("the {round} time"))?;
+        run_example(&shell, &cluster, tour).await.with_context(|| format!("the {round} time"))?;
     }
-    cluster.end().await
+    cluster.stop().await
 }
 
 #[tokio::test]
-async fn the_tutorial_works() -> Result<()> {
-    let page = fs::read_to_string(root().join("docs/tutorial.md"))?;
+async fn tutorial_works() -> Result<()> {
+    let page = fs::read_to_string(repo_root().join("docs/tutorial.md"))?;
     let commands: String = page.split("```sh\n").skip(1).filter_map(|rest| Some(rest.split_once("```")?.0)).collect();
-    ensure!(commands.lines().filter_map(promised).count() >= 5, "{commands}");
+    ensure!(commands.lines().filter_map(expected_verdict).count() >= 5, "{commands}");
     let shell = Shell::new()?;
-    let cluster = Dev::start(&dnc()?, &shell.folder.path().join("data")).await?;
-    follow(&shell, &cluster, &commands).await?;
-    cluster.end().await
+    let cluster = DevCluster::start(&dnc()?, &shell.dir.path().join("data")).await?;
+    run_example(&shell, &cluster, &commands).await?;
+    cluster.stop().await
 }
 
-/// Runs each line, and fails unless it gives the verdict that its comment promises.
-async fn follow(shell: &Shell, cluster: &Dev, lines: &str) -> Result<()> {
+/// Runs each line, and fails unless it returns the verdict in its trailing comment.
+async fn run_example(shell: &Shell, cluster: &DevCluster, lines: &str) -> Result<()> {
     for line in lines.lines() {
-        let done = shell.run(cluster, line).await?;
-        // A check's exit code says whether all of its numbers may be called.
-        let (verdict, code) = match promised(line) {
+        let output = shell.run(cluster, line).await?;
+        // `dnc check` exits with 0 only if all of its numbers may be called.
+        let (verdict, code) = match expected_verdict(line) {
             Some("CLEAR") => ("CLEAR", 0),
             Some(other) => (other, 1),
             None => ("", 0),
         };
         ensure!(
-            done.status.code() == Some(code) && String::from_utf8_lossy(&done.stdout).contains(verdict),
-            "{line}: {done:?}"
+            output.status.code() == Some(code) && String::from_utf8_lossy(&output.stdout).contains(verdict),
+            "{line}: {output:?}"
         );
     }
     Ok(())
 }
 
 #[tokio::test]
-async fn the_example_that_dev_prints_works_in_any_folder() -> Result<()> {
+async fn example_printed_by_dnc_dev_works_in_any_dir() -> Result<()> {
     let shell = Shell::new()?;
-    let cluster = Dev::start(&dnc()?, &shell.folder.path().join("data")).await?;
-    let example = until(READY_LIMIT, "the example", async || {
+    let cluster = DevCluster::start(&dnc()?, &shell.dir.path().join("data")).await?;
+    let example = until(READY_TIMEOUT, "the example", async || {
         let printed = cluster.output()?;
         let example = printed.split_once("try next:").and_then(|(_, rest)| rest.split_once("Press Ctrl-C"));
         Ok(example.map(|(example, _)| example.to_owned()))
     })
     .await?;
     let mut printed = String::new();
-    // A machine may lack curl.
+    // curl may not be installed.
     for line in example.lines().map(str::trim).filter(|line| !line.starts_with("curl")) {
-        let done = shell.run(&cluster, line).await?;
+        let output = shell.run(&cluster, line).await?;
         let code = i32::from(line.starts_with("dnc check"));
-        ensure!(done.status.code() == Some(code), "{line}: {done:?}");
-        printed.push_str(&String::from_utf8_lossy(&done.stdout));
+        ensure!(output.status.code() == Some(code), "{line}: {output:?}");
+        printed.push_str(&String::from_utf8_lossy(&output.stdout));
     }
     ensure!(printed.contains("LISTED") && printed.contains("CLEAR"), "{printed}");
-    cluster.end().await
+    cluster.stop().await
 }
 
 #[tokio::test]
 #[ignore = "needs network namespaces: make nightly"]
-async fn the_secured_example_for_several_tenants_works() -> Result<()> {
-    let page = fs::read_to_string(root().join("docs/tenants.md"))?;
-    let example = tour(&page).context("the page has a block of the language sh")?;
+async fn secured_multi_tenant_example_works() -> Result<()> {
+    let page = fs::read_to_string(repo_root().join("docs/tenants.md"))?;
+    let example = first_sh_block(&page).context("the page has no sh code block")?;
     let shell = Shell::new()?;
-    let path = format!("{}:{}", shell.folder.path().join("bin").display(), std::env::var("PATH")?);
-    // The example uses the default ports, so it gets a network of its own. Its servers end with the namespace's first process.
+    let path = format!("{}:{}", shell.dir.path().join("bin").display(), std::env::var("PATH")?);
+    // The example uses the default ports, so it runs in its own network namespace. Its servers are killed when the
+    // first process of the PID namespace exits.
     let mut command = Command::new("timeout");
     command.args(["-s", "KILL", "120", "unshare", "--map-root-user", "--net", "--pid", "--kill-child", "sh", "-ec"]);
-    command.arg(format!("ip link set lo up\n{example}")).current_dir(shell.folder.path());
-    let done = command.env("PATH", path).env("XDG_CONFIG_HOME", shell.folder.path()).output().await?;
-    ensure!(done.status.success() && String::from_utf8_lossy(&done.stdout).contains("CLEAR"), "{done:?}");
+    command.arg(format!("ip link set lo up\n{example}")).current_dir(shell.dir.path());
+    let output = command.env("PATH", path).env("XDG_CONFIG_HOME", shell.dir.path()).output().await?;
+    ensure!(output.status.success() && String::from_utf8_lossy(&output.stdout).contains("CLEAR"), "{output:?}");
     Ok(())
 }
 
-/// All pages in a folder and below it.
-fn pages(folder: &Path) -> Result<Vec<PathBuf>> {
-    let mut found = Vec::new();
-    for entry in fs::read_dir(folder)? {
+/// Finds all Markdown files under `dir`.
+fn markdown_files(dir: &Path) -> Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(dir)? {
         let path = entry?.path();
         if path.is_dir() {
-            found.extend(pages(&path)?);
-        } else if path.extension().is_some_and(|kind| kind == "md") {
-            found.push(path);
+            files.extend(markdown_files(&path)?);
+        } else if path.extension().is_some_and(|extension| extension == "md") {
+            files.push(path);
         }
     }
-    Ok(found)
+    Ok(files)
 }
 
-/// How a heading is named in a link: `## A node's disk` is `#a-nodes-disk`.
+/// Whether `page` has a heading for `anchor`. For example, `## A node's disk` has the anchor `a-nodes-disk`.
 fn has_heading(page: &str, anchor: &str) -> bool {
-    let name = |heading: &str| {
-        let kept = heading.trim().to_lowercase();
-        kept.chars().filter(|c| c.is_alphanumeric() || " -_".contains(*c)).collect::<String>().replace(' ', "-")
+    let slug = |heading: &str| {
+        let lowercase = heading.trim().to_lowercase();
+        lowercase.chars().filter(|c| c.is_alphanumeric() || " -_".contains(*c)).collect::<String>().replace(' ', "-")
     };
-    page.lines().any(|line| line.starts_with('#') && name(line.trim_start_matches('#')) == anchor)
+    page.lines().any(|line| line.starts_with('#') && slug(line.trim_start_matches('#')) == anchor)
 }
 
 #[test]
-fn links_between_pages_lead_somewhere() -> Result<()> {
-    let top = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "chaos/README.md"].map(|page| root().join(page));
-    for page in pages(&root().join("docs"))?.into_iter().chain(top) {
+fn links_between_pages_resolve() -> Result<()> {
+    let top = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "chaos/README.md"].map(|page| repo_root().join(page));
+    for page in markdown_files(&repo_root().join("docs"))?.into_iter().chain(top) {
         let text = fs::read_to_string(&page)?;
         let links = text.split("](").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0));
         for link in links.filter(|link| !link.contains("://")) {
             let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
             let target = if file.is_empty() { page.clone() } else { page.with_file_name(file) };
-            ensure!(target.exists(), "{}: {link} leads nowhere", page.display());
-            let is_there = anchor.is_empty() || has_heading(&fs::read_to_string(&target)?, anchor);
-            ensure!(is_there, "{}: there is no heading for {link}", page.display());
+            ensure!(target.exists(), "{}: {link} is a broken link", page.display());
+            let anchor_exists = anchor.is_empty() || has_heading(&fs::read_to_string(&target)?, anchor);
+            ensure!(anchor_exists, "{}: there is no heading for {link}", page.display());
         }
     }
     Ok(())
 }
 
 #[test]
-fn what_pages_say_of_the_code_is_where_they_say() -> Result<()> {
-    for page in MAPS {
-        let text = fs::read_to_string(root().join(page))?;
+fn source_paths_in_docs_exist() -> Result<()> {
+    for page in PAGES_WITH_SOURCE_PATHS {
+        let text = fs::read_to_string(repo_root().join(page))?;
         let quoted = text.split('`').skip(1).step_by(2);
         let paths: Vec<&str> =
             quoted.filter(|word| word.contains('/') && !word.contains(char::is_whitespace)).collect();
-        ensure!(paths.len() > 10, "{page} names {paths:?}");
+        ensure!(paths.len() > 10, "{page} has too few paths: {paths:?}");
         for path in paths {
-            ensure!(root().join(path).exists(), "{page}: there is no {path}");
+            ensure!(repo_root().join(path).exists(), "{page}: there is no {path}");
         }
     }
     Ok(())

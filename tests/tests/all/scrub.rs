@@ -11,97 +11,104 @@ use dnc_proto::v1::scrub_request::Part;
 use dnc_proto::v1::scrub_response::Event;
 use dnc_proto::v1::scrub_service_client::ScrubServiceClient;
 use dnc_tests::binary::dnc;
-use dnc_tests::cluster::READY_LIMIT;
-use dnc_tests::ordinary::ago;
+use dnc_tests::cluster::READY_TIMEOUT;
+use dnc_tests::ordinary::days_ago;
 use dnc_tests::wait::until;
 use serde_json::Value;
 
-use super::routine::Office;
+use super::cli_mistakes::DevCli;
 
 /// 0100 and 0101 are on the federal list.
 const LEADS: &str = "Name,Zip,Phone\r\nA,06010,312-555-0100\r\nB,06010,312-555-9001\r\nC,06010,312-555-0101\r\nD,06010,312-555-9002\r\n";
 const CLEAN: &str = "Name,Zip,Phone\r\nB,06010,312-555-9001\r\nD,06010,312-555-9002\r\n";
 
-fn read(office: &Office, name: &str) -> Result<String> {
-    fs::read_to_string(office.directory.path().join(name)).with_context(|| format!("read {name}"))
+fn read(cli: &DevCli, name: &str) -> Result<String> {
+    fs::read_to_string(cli.directory.path().join(name)).with_context(|| format!("read {name}"))
 }
 
 #[tokio::test]
 async fn a_scrub_applies_opt_outs_and_exemptions_and_can_be_traced_in_the_audit_log() -> Result<()> {
-    let office = Office::open().await?;
-    office.write("leads.csv", LEADS)?;
-    let receipt: Value = serde_json::from_str(&office.run("scrub leads.csv --out out -o json")?)?;
-    ensure!(read(&office, "out/clean.csv")? == CLEAN);
-    // The list is 20 days old, and counts through its 31st day.
-    ensure!(receipt["valid_until"] == format!("{}T00:00:00Z", ago(-12)) && receipt["tenant"] == "default", "{receipt}");
+    let cli = DevCli::start().await?;
+    cli.write("leads.csv", LEADS)?;
+    let receipt: Value = serde_json::from_str(&cli.run("scrub leads.csv --out out -o json")?)?;
+    ensure!(read(&cli, "out/clean.csv")? == CLEAN);
+    // The list is 20 days old, and is valid through its 31st day.
+    ensure!(
+        receipt["valid_until"] == format!("{}T00:00:00Z", days_ago(-12)) && receipt["tenant"] == "default",
+        "{receipt}"
+    );
     let id = receipt["scrub_id"].as_str().context("an ID")?;
-    until(READY_LIMIT, "the audit record", async || {
-        Ok(office.run("audit history 3125559002 -o json")?.contains(id).then_some(()))
+    until(READY_TIMEOUT, "the audit record", async || {
+        Ok(cli.run("audit history 3125559002 -o json")?.contains(id).then_some(()))
     })
     .await?;
 
-    office.run("suppress add 3125559002 --reason asked --added-by agent")?;
-    office.run(&format!("exempt grant 3125550101 --basis consent --since {} --granted-by crm", ago(2)))?;
-    office.rejects("scrub leads.csv --out out", "--overwrite")?;
-    office.rejects("scrub out/clean.csv --out out --overwrite", "is the input")?;
-    office.run("scrub leads.csv --out out --overwrite")?;
-    ensure!(read(&office, "out/clean.csv")? == "Name,Zip,Phone\r\nB,06010,312-555-9001\r\nC,06010,312-555-0101\r\n");
-    ensure!(read(&office, "out/blocked.csv")?.contains("D,06010,312-555-9002,LISTED,consumer_opt_out"));
+    cli.run("suppress add 3125559002 --reason asked --added-by agent")?;
+    cli.run(&format!("exempt grant 3125550101 --basis consent --since {} --granted-by crm", days_ago(2)))?;
+    cli.expect_error("scrub leads.csv --out out", "--overwrite")?;
+    cli.expect_error("scrub out/clean.csv --out out --overwrite", "is the input")?;
+    cli.run("scrub leads.csv --out out --overwrite")?;
+    ensure!(read(&cli, "out/clean.csv")? == "Name,Zip,Phone\r\nB,06010,312-555-9001\r\nC,06010,312-555-0101\r\n");
+    ensure!(read(&cli, "out/blocked.csv")?.contains("D,06010,312-555-9002,LISTED,consumer_opt_out"));
 
-    office.write("other.csv", "Phone\n212-555-0100\n")?;
-    office.rejects("scrub other.csv --out other", "1 of 1 numbers could not be verified")?;
-    ensure!(read(&office, "other/clean.csv")? == "Phone\n");
-    office.rejects("scrub leads.csv --out none --tenant nobody", "tenant")?;
-    ensure!(office.directory.path().join("none").read_dir()?.next().is_none(), "a failed scrub left a file");
-    office.dev.end().await
+    cli.write("other.csv", "Phone\n212-555-0100\n")?;
+    cli.expect_error("scrub other.csv --out other", "1 of 1 numbers could not be verified")?;
+    ensure!(read(&cli, "other/clean.csv")? == "Phone\n");
+    cli.expect_error("scrub leads.csv --out none --tenant nobody", "tenant")?;
+    ensure!(cli.directory.path().join("none").read_dir()?.next().is_none(), "a failed scrub left a file");
+    cli.dev.stop().await
 }
 
 #[tokio::test]
 async fn a_placeholder_number_with_many_opt_outs_does_not_make_its_shard_unavailable() -> Result<()> {
-    let office = Office::open().await?;
+    let cli = DevCli::start().await?;
     let opt_outs: String = (0..16).map(|campaign| format!("3125559002,campaign {campaign:0120}\n")).collect();
-    office.write("opt-outs.csv", &format!("phone,scope\n{opt_outs}"))?;
-    office.run("suppress bulk-add opt-outs.csv --reason asked --added-by agent")?;
-    office.write("leads.csv", &format!("Phone\n3125550100\n{}3125559001\n", "3125559002\n".repeat(9_000)))?;
-    let receipt: Value = serde_json::from_str(&office.run("scrub leads.csv --out out -o json")?)?;
+    cli.write("opt-outs.csv", &format!("phone,scope\n{opt_outs}"))?;
+    cli.run("suppress bulk-add opt-outs.csv --reason asked --added-by agent")?;
+    cli.write("leads.csv", &format!("Phone\n3125550100\n{}3125559001\n", "3125559002\n".repeat(9_000)))?;
+    let receipt: Value = serde_json::from_str(&cli.run("scrub leads.csv --out out -o json")?)?;
     ensure!(receipt["numbers_unknown"] == 0 && receipt["numbers_checked"] == 9_002, "{receipt}");
-    ensure!(read(&office, "out/clean.csv")? == "Phone\n3125559001\n");
-    office.dev.end().await
+    ensure!(read(&cli, "out/clean.csv")? == "Phone\n3125559001\n");
+    cli.dev.stop().await
 }
 
 #[tokio::test]
 async fn dropped_files_are_scrubbed_once_and_unfinished_ones_are_left_alone() -> Result<()> {
-    let office = Office::open().await?;
-    let (inbox, out) = (office.directory.path().join("inbox"), office.directory.path().join("out"));
+    let cli = DevCli::start().await?;
+    let (inbox, out) = (cli.directory.path().join("inbox"), cli.directory.path().join("out"));
     fs::create_dir(&inbox)?;
     for (name, text) in [("leads.csv", LEADS), ("later.csv.part", LEADS), ("notes.txt", "no numbers here\n")] {
         fs::write(inbox.join(name), text)?;
     }
     let _still_writing = fs::File::create(inbox.join("stalled.csv"))?;
     let mut watcher = tokio::process::Command::new(dnc()?);
-    watcher.args(["scrub", "--watch", "inbox", "--out", "out", "--settle", "0"]).current_dir(&office.directory);
-    watcher.env("DNC_ROUTER", format!("http://{}", office.dev.grpc())).stdout(Stdio::null()).kill_on_drop(true);
+    watcher.args(["scrub", "--watch", "inbox", "--out", "out", "--settle", "0"]).current_dir(&cli.directory);
+    watcher.env("DNC_ROUTER", format!("http://{}", cli.dev.grpc())).stdout(Stdio::null()).kill_on_drop(true);
     let _watcher = watcher.spawn()?;
-    until(READY_LIMIT, "both files to be taken", async || Ok((inbox.read_dir()?.count() == 2).then_some(()))).await?;
+    until(READY_TIMEOUT, "both files to be processed", async || Ok((inbox.read_dir()?.count() == 2).then_some(())))
+        .await?;
 
     let results: Vec<PathBuf> = out.read_dir()?.flatten().map(|entry| entry.path()).collect();
-    let of = |name: &str| results.iter().find(|path| path.join("input").join(name).exists()).context("its directory");
+    let result_dir =
+        |name: &str| results.iter().find(|path| path.join("input").join(name).exists()).context("no result directory");
     ensure!(
         results.len() == 2 && inbox.join("later.csv.part").exists() && inbox.join("stalled.csv").exists(),
         "{results:?}"
     );
     ensure!(
-        fs::read_to_string(of("leads.csv")?.join("clean.csv"))? == CLEAN
-            && of("leads.csv")?.join("receipt.json").exists()
+        fs::read_to_string(result_dir("leads.csv")?.join("clean.csv"))? == CLEAN
+            && result_dir("leads.csv")?.join("receipt.json").exists()
     );
-    ensure!(of("notes.txt")?.join("error.txt").exists() && !of("notes.txt")?.join("receipt.json").exists());
-    office.dev.end().await
+    ensure!(
+        result_dir("notes.txt")?.join("error.txt").exists() && !result_dir("notes.txt")?.join("receipt.json").exists()
+    );
+    cli.dev.stop().await
 }
 
 #[tokio::test]
 async fn the_grpc_stream_returns_the_files_with_the_receipt_last() -> Result<()> {
-    let office = Office::open().await?;
-    let mut client = ScrubServiceClient::connect(format!("http://{}", office.dev.grpc())).await?;
+    let cli = DevCli::start().await?;
+    let mut client = ScrubServiceClient::connect(format!("http://{}", cli.dev.grpc())).await?;
     let chunks = LEADS.as_bytes().chunks(7).map(|chunk| Part::Chunk(chunk.into()));
     let parts = [Part::Header(v1::ScrubHeader::default())].into_iter().chain(chunks);
     let parts: Vec<_> = parts.map(|part| v1::ScrubRequest { part: Some(part) }).collect();
@@ -115,5 +122,5 @@ async fn the_grpc_stream_returns_the_files_with_the_receipt_last() -> Result<()>
         }
     }
     ensure!(name == "receipt.json" && files.len() == 4 && files["clean.csv"] == CLEAN.as_bytes(), "{:?}", files.keys());
-    office.dev.end().await
+    cli.dev.stop().await
 }

@@ -1,4 +1,4 @@
-//! Lists fetched by a real cluster: on request and by schedule, by one router at a time, seen by all.
+//! Tests list syncs, on demand and on a schedule. One router at a time fetches a list, and all routers then use it.
 
 use std::path::Path;
 use std::time::Duration;
@@ -7,23 +7,22 @@ use anyhow::{Context, Result, ensure};
 use dnc_core::verdict::{Cause, Verdict};
 use dnc_proto::v1;
 use dnc_proto::v1::registry_service_client::RegistryServiceClient;
-use dnc_tests::cluster::{Cluster, LoopbackWith, Size};
+use dnc_tests::cluster::{Cluster, ClusterSize, LoopbackWith};
 use dnc_tests::http;
 use dnc_tests::numbers::{self, list_file, number};
 use dnc_tests::process::Role;
 use dnc_tests::wait::until;
 use serde_json::{Value, json};
 
-/// A file counts once it was left alone for two seconds; half a minute is usual.
-const HASTY: LoopbackWith = LoopbackWith(Role::Router, "DNC_SYNC__SETTLE_S", "2");
+/// Treats a file as complete after 2 seconds without changes, instead of the default 30.
+const SHORT_SETTLE_TIME: LoopbackWith = LoopbackWith(Role::Router, "DNC_SYNC__SETTLE_S", "2");
 
-/// When it must have been fetched.
-const SETTLE: Duration = Duration::from_secs(60);
+const SYNC_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Gives `federal` a folder to fetch from.
-async fn watch(cluster: &Cluster, folder: &Path, schedule: Option<&str>) -> Result<()> {
+/// Configures `federal` to sync from `dir`, optionally on a cron schedule.
+async fn set_source(cluster: &Cluster, dir: &Path, schedule: Option<&str>) -> Result<()> {
     let settings = v1::RegistrySettings {
-        url: Some(format!("file://{}", folder.display())),
+        url: Some(format!("file://{}", dir.display())),
         schedule: schedule.map(|cron| v1::Schedule { cron: cron.into(), time_zone: "UTC".into() }),
         ..v1::RegistrySettings::default()
     };
@@ -37,33 +36,33 @@ async fn watch(cluster: &Cluster, folder: &Path, schedule: Option<&str>) -> Resu
     Ok(())
 }
 
-fn put(folder: &Path, area: u16, lines: &[u16]) -> Result<()> {
+fn write_list(dir: &Path, area: u16, lines: &[u16]) -> Result<()> {
     let listed: Vec<_> = lines.iter().map(|line| number(area, *line)).collect();
     let file = list_file(numbers::today(), area, &listed);
-    // As a careful sender does it: under another name until it is whole.
-    let half = folder.join(format!("{}.part", file.name));
-    std::fs::write(&half, &file.text)?;
-    std::fs::rename(half, folder.join(&file.name)).context("put the list into the folder")
+    // Write under a temporary name and then rename, as a well-behaved uploader does.
+    let partial = dir.join(format!("{}.part", file.name));
+    std::fs::write(&partial, &file.text)?;
+    std::fs::rename(partial, dir.join(&file.name)).context("rename the list file")
 }
 
-async fn history(cluster: &Cluster, router: usize) -> Result<Vec<Value>> {
-    let answer = http::get(cluster.routers[router].http, "/api/v1/dnc/registries/federal/syncs").await?;
-    ensure!(answer.status == 200, "{} {}", answer.status, answer.text());
-    Ok(answer.json()?["syncs"].as_array().context("a list")?.clone())
+async fn sync_history(cluster: &Cluster, router: usize) -> Result<Vec<Value>> {
+    let response = http::get(cluster.routers[router].http, "/api/v1/dnc/registries/federal/syncs").await?;
+    ensure!(response.status == 200, "{} {}", response.status, response.text());
+    Ok(response.json()?["syncs"].as_array().context("a list")?.clone())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_list_put_into_a_folder_judges_at_all_routers_once_it_was_fetched() -> Result<()> {
-    let cluster = Cluster::start_in(Size::default(), &mut { HASTY }).await?;
-    let folder = tempfile::tempdir()?;
-    watch(&cluster, folder.path(), None).await?;
-    put(folder.path(), 301, &[100])?;
+async fn list_synced_from_dir_takes_effect_on_all_routers() -> Result<()> {
+    let cluster = Cluster::start_in(ClusterSize::default(), &mut { SHORT_SETTLE_TIME }).await?;
+    let dir = tempfile::tempdir()?;
+    set_source(&cluster, dir.path(), None).await?;
+    write_list(dir.path(), 301, &[100])?;
     let (listed, clear) = (number(301, 100), number(301, 101));
     let before = cluster.router(1).await?.check(listed).await?;
     ensure!(before == Verdict::Unknown(Cause::NotCovered), "{before:?} before");
 
     let rest = cluster.routers[0].http;
-    let done = until(SETTLE, "the list to be fetched", || async {
+    let finished = until(SYNC_TIMEOUT, "the list to be fetched", || async {
         let started = http::post(rest, "/api/v1/dnc/sync/federal?wait=5", &json!({})).await?;
         ensure!([200, 202].contains(&started.status), "{} {}", started.status, started.text());
         let sync = started.json()?["syncs"][0].clone();
@@ -71,52 +70,52 @@ async fn a_list_put_into_a_folder_judges_at_all_routers_once_it_was_fetched() ->
         Ok(Some(sync))
     })
     .await?;
-    ensure!(done["ended"]["records_added"] == 1, "{done}");
+    ensure!(finished["ended"]["records_added"] == 1, "{finished}");
     for router in 0..2 {
         let router = cluster.router(router).await?;
         ensure!(router.check(listed).await? == Verdict::Listed && router.check(clear).await? == Verdict::Clear);
     }
-    ensure!(history(&cluster, 1).await?[0]["status"] == "done");
+    ensure!(sync_history(&cluster, 1).await?[0]["status"] == "done");
 
     let again = http::post(rest, "/api/v1/dnc/registries/federal/sync?wait=9", &json!({})).await?;
     ensure!(again.json()?["status"] == "skipped", "{}", again.text());
-    let refused = http::post(rest, "/api/v1/dnc/registries/internal/sync", &json!({})).await?;
-    ensure!(refused.status == 409, "{} {}", refused.status, refused.text());
-    let nobody = http::post(rest, "/api/v1/dnc/sync/state/TX", &json!({})).await?;
-    ensure!(nobody.status == 404, "{} {}", nobody.status, nobody.text());
+    let rejected = http::post(rest, "/api/v1/dnc/registries/internal/sync", &json!({})).await?;
+    ensure!(rejected.status == 409, "{} {}", rejected.status, rejected.text());
+    let not_found = http::post(rest, "/api/v1/dnc/sync/state/TX", &json!({})).await?;
+    ensure!(not_found.status == 404, "{} {}", not_found.status, not_found.text());
     let metrics = http::get(rest, "/metrics").await?.text();
     ensure!(metrics.contains("dnc_syncs_total{outcome=\"done\"} 1"), "{metrics}");
     cluster.passed()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "waits for two full minutes of the clock: make nightly"]
-async fn what_is_due_is_fetched_by_one_router_and_by_the_other_when_that_one_is_gone() -> Result<()> {
-    let mut cluster = Cluster::start_in(Size::default(), &mut { HASTY }).await?;
-    let folder = tempfile::tempdir()?;
-    put(folder.path(), 302, &[100])?;
-    watch(&cluster, folder.path(), Some("* * * * *")).await?;
-    let done = |syncs: &[Value]| syncs.iter().filter(|sync| sync["status"] == "done").count();
+#[ignore = "waits for 2 runs of a once-a-minute schedule: make nightly"]
+async fn scheduled_sync_runs_on_one_router_and_fails_over() -> Result<()> {
+    let mut cluster = Cluster::start_in(ClusterSize::default(), &mut { SHORT_SETTLE_TIME }).await?;
+    let dir = tempfile::tempdir()?;
+    write_list(dir.path(), 302, &[100])?;
+    set_source(&cluster, dir.path(), Some("* * * * *")).await?;
+    let count_done = |syncs: &[Value]| syncs.iter().filter(|sync| sync["status"] == "done").count();
     until(Duration::from_secs(180), "the schedule to fetch the list", || async {
-        Ok((done(&history(&cluster, 1).await?) == 1).then_some(()))
+        Ok((count_done(&sync_history(&cluster, 1).await?) == 1).then_some(()))
     })
     .await?;
     ensure!(cluster.router(1).await?.check(number(302, 100)).await? == Verdict::Listed);
 
     cluster.routers[0].kill9()?;
-    put(folder.path(), 303, &[100])?;
+    write_list(dir.path(), 303, &[100])?;
     until(Duration::from_secs(240), "the other router to fetch the next list", || async {
-        Ok((done(&history(&cluster, 1).await?) == 2).then_some(()))
+        Ok((count_done(&sync_history(&cluster, 1).await?) == 2).then_some(()))
     })
     .await?;
     ensure!(cluster.router(1).await?.check(number(303, 100)).await? == Verdict::Listed);
-    // At each time it was due one router fetched, not two.
+    // Only 1 router ran each scheduled sync.
     let mut minutes: Vec<String> = Vec::new();
-    for sync in history(&cluster, 1).await?.iter().filter(|sync| sync["status"] != "failed") {
+    for sync in sync_history(&cluster, 1).await?.iter().filter(|sync| sync["status"] != "failed") {
         minutes.push(sync["started_at"].as_str().context("a time")?.chars().take(16).collect());
     }
-    let all = minutes.len();
+    let total = minutes.len();
     minutes.dedup();
-    ensure!(minutes.len() == all, "{minutes:?}");
+    ensure!(minutes.len() == total, "{minutes:?}");
     cluster.passed()
 }

@@ -1,5 +1,5 @@
-//! Processes know each other by their certificates: nothing goes in the clear, nobody speaks in another one's name, and certificates and
-//! CAs change while the cluster answers.
+//! Tests mutual TLS between processes: plaintext is rejected, no process can impersonate another, and certificates and
+//! CAs rotate while the cluster serves checks.
 
 use std::path::Path;
 use std::process::Output;
@@ -15,9 +15,9 @@ use dnc_proto::internal::node_service_client::NodeServiceClient;
 use dnc_proto::internal::{ChangeGroupRequest, GetCatalogRequest, ReplaceVoterRequest};
 use dnc_proto::v1;
 use dnc_tests::binary::dnc;
-use dnc_tests::cluster::secured::{self, authority, certify, trust};
-use dnc_tests::cluster::{Cluster, Secured, Size};
-use dnc_tests::grpc::{replacing, verdict};
+use dnc_tests::cluster::tls::{self, issue_certificate, test_ca, trust};
+use dnc_tests::cluster::{Cluster, ClusterSize, TlsEnv};
+use dnc_tests::grpc::{forced_import_header, verdict};
 use dnc_tests::process::Process;
 use dnc_tests::wait::until;
 use dnc_tests::{http, numbers};
@@ -26,80 +26,81 @@ use tokio::task::JoinHandle;
 use tonic::Code;
 use tonic::transport::Endpoint;
 
-/// Time for what processes notice by themselves.
-pub const NOTICE: Duration = Duration::from_secs(30);
-const SMALL: Size = Size { meta: 3, nodes: 3, routers: 1 };
+/// How long a process may take to react to a change, such as new certificate files or a signal.
+pub const REACTION_TIMEOUT: Duration = Duration::from_secs(30);
+const SMALL: ClusterSize = ClusterSize { meta: 3, nodes: 3, routers: 1 };
 
-/// Callers over gRPC and REST who ask without a pause, and of whose checks none may fail.
-pub struct Callers {
+/// Clients that continuously send checks over gRPC and REST. None of the checks may fail.
+pub struct BackgroundClients {
     stop: Arc<AtomicBool>,
     rounds: Arc<AtomicUsize>,
     tasks: Vec<JoinHandle<Result<()>>>,
 }
 
-impl Callers {
-    pub async fn start(cluster: &Cluster, ca: &Path) -> Result<Callers> {
-        let (ca, urls, rest) = (ca.to_owned(), cluster.secured_urls(), cluster.routers[0].http);
-        let (listed, clear) = load(cluster, &Client::trusting(&urls, Some(&CaFile::new(&ca)))?).await?;
+impl BackgroundClients {
+    pub async fn start(cluster: &Cluster, ca: &Path) -> Result<BackgroundClients> {
+        let (ca, urls, rest) = (ca.to_owned(), cluster.tls_urls(), cluster.routers[0].http);
+        let (listed, clear) = import_list(cluster, &Client::trusting(&urls, Some(&CaFile::new(&ca)))?).await?;
         let (stop, rounds) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
-        let caller = |_| {
+        let spawn_client = |_| {
             let (stop, rounds, listed, clear) = (stop.clone(), rounds.clone(), listed.clone(), clear.clone());
             let (ca, urls) = (ca.clone(), urls.clone());
             tokio::spawn(async move {
                 while !stop.load(Ordering::Relaxed) {
-                    // Each round on a connection of its own, so that what counts from the next one on counts here.
+                    // Reconnect in every round, because certificate changes affect only new connections.
                     let client = Client::trusting(&urls, Some(&CaFile::new(&ca)))?;
                     for _ in 0..20 {
-                        ensure!(check(&client, &listed).await? == Verdict::Listed, "a listed number");
-                        ensure!(check(&client, &clear).await? == Verdict::Clear, "a clear number");
+                        ensure!(check(&client, &listed).await? == Verdict::Listed, "expected LISTED");
+                        ensure!(check(&client, &clear).await? == Verdict::Clear, "expected CLEAR");
                     }
-                    let answer = http::get_secured(rest, &ca, &format!("/api/v1/dnc/check/{clear}")).await?;
-                    ensure!(answer.json()?["may_call"] == true, "{answer:?}");
+                    let response = http::get_tls(rest, &ca, &format!("/api/v1/dnc/check/{clear}")).await?;
+                    ensure!(response.json()?["may_call"] == true, "{response:?}");
                     rounds.fetch_add(1, Ordering::Relaxed);
                 }
                 Ok(())
             })
         };
-        let tasks = (0..4).map(caller).collect();
-        Ok(Callers { stop, rounds, tasks })
+        let tasks = (0..4).map(spawn_client).collect();
+        Ok(BackgroundClients { stop, rounds, tasks })
     }
 
-    /// A node that starts has nothing but connections that are held against the CAs of now.
-    pub async fn end_after_a_restart(self, cluster: &mut Cluster) -> Result<()> {
-        cluster.nodes[0].terminate(NOTICE).await?;
-        cluster.nodes[0].run()?;
-        cluster.nodes[0].wait_ready(NOTICE * 2).await?;
-        let enough = self.rounds.load(Ordering::Relaxed) + self.tasks.len();
-        until(NOTICE, "more checks", async || {
-            // One that has failed says why below.
-            Ok((self.rounds.load(Ordering::Relaxed) > enough || self.tasks.iter().any(JoinHandle::is_finished))
+    /// Restarts a node, so that all of its connections are verified against the current CAs. Then stops the clients,
+    /// and fails if any check failed.
+    pub async fn restart_node_and_stop(self, cluster: &mut Cluster) -> Result<()> {
+        cluster.nodes[0].terminate(REACTION_TIMEOUT).await?;
+        cluster.nodes[0].spawn()?;
+        cluster.nodes[0].wait_ready(REACTION_TIMEOUT * 2).await?;
+        let min_rounds = self.rounds.load(Ordering::Relaxed) + self.tasks.len();
+        until(REACTION_TIMEOUT, "more checks", async || {
+            // A task that finished early has failed. Its error is returned below.
+            Ok((self.rounds.load(Ordering::Relaxed) > min_rounds || self.tasks.iter().any(JoinHandle::is_finished))
                 .then_some(()))
         })
         .await?;
         self.stop.store(true, Ordering::Relaxed);
-        for done in self.tasks {
-            done.await?.context("no check may fail")?;
+        for task in self.tasks {
+            task.await?.context("no check may fail")?;
         }
         Ok(())
     }
 }
 
-async fn start() -> Result<(Cluster, Secured)> {
-    let mut places = Secured::new()?;
-    Ok((Cluster::start_in(SMALL, &mut places).await?, places))
+async fn start() -> Result<(Cluster, TlsEnv)> {
+    let mut env = TlsEnv::new()?;
+    Ok((Cluster::start_in(SMALL, &mut env).await?, env))
 }
 
 fn client(cluster: &Cluster) -> Result<Client> {
-    Ok(Client::trusting(cluster.secured_urls(), Some(&CaFile::new(cluster.ca())))?)
+    Ok(Client::trusting(cluster.tls_urls(), Some(&CaFile::new(cluster.ca())))?)
 }
 
-/// Loads a list of one number, and gives that and one that is not on it.
-pub async fn load(cluster: &Cluster, client: &Client) -> Result<(String, String)> {
+/// Imports a list with 1 number. Returns that number and an unlisted one.
+pub async fn import_list(cluster: &Cluster, client: &Client) -> Result<(String, String)> {
     let (listed, clear) = (numbers::number(301, 100), numbers::number(301, 101));
     let file = numbers::list_file(numbers::today(), 301, &[listed]);
-    let path = cluster.folder().join(&file.name);
+    let path = cluster.dir().join(&file.name);
     std::fs::write(&path, file.text)?;
-    client.import(replacing("federal"), &[path], |_| {}).await?;
+    client.import(forced_import_header("federal"), &[path], |_| {}).await?;
     Ok((listed.to_string(), clear.to_string()))
 }
 
@@ -108,153 +109,158 @@ pub async fn check(client: &Client, number: &str) -> Result<Verdict> {
     verdict(&client.check(request).await?)
 }
 
-async fn run(cluster: &Cluster, arguments: &[&str]) -> Result<Output> {
+async fn run_cli(cluster: &Cluster, arguments: &[&str]) -> Result<Output> {
     let mut command = tokio::process::Command::new(dnc()?);
-    command.args(arguments).env("DNC_ROUTER", cluster.secured_urls().join(",")).env("DNC_CA", cluster.ca());
+    command.args(arguments).env("DNC_ROUTER", cluster.tls_urls().join(",")).env("DNC_CA", cluster.ca());
     Ok(command.output().await?)
 }
 
-/// Waits until a process says this in its log.
-pub async fn says(process: &Process, words: &str) -> Result<()> {
-    until(NOTICE, &format!("{} to say {words:?}", process.name()), async || {
-        Ok(process.log_text()?.contains(words).then_some(()))
+/// Waits until the log of `process` contains `message`.
+pub async fn wait_for_log(process: &Process, message: &str) -> Result<()> {
+    until(REACTION_TIMEOUT, &format!("{} to log {message:?}", process.name()), async || {
+        Ok(process.log_text()?.contains(message).then_some(()))
     })
     .await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_tls_cluster_imports_checks_and_takes_opt_outs_and_speaks_with_nobody_in_the_clear() -> Result<()> {
+async fn tls_cluster_serves_requests_and_rejects_plaintext() -> Result<()> {
     let (cluster, _) = start().await?;
     let client = client(&cluster)?;
-    let (listed, clear) = load(&cluster, &client).await?;
+    let (listed, clear) = import_list(&cluster, &client).await?;
     ensure!(check(&client, &listed).await? == Verdict::Listed);
     ensure!(check(&client, &clear).await? == Verdict::Clear);
-    let added = run(&cluster, &["suppress", "add", &clear, "--reason", "asked", "--added-by", "tests"]).await?;
+    let added = run_cli(&cluster, &["suppress", "add", &clear, "--reason", "asked", "--added-by", "tests"]).await?;
     ensure!(added.status.success(), "{added:?}");
-    let checked = run(&cluster, &["check", &clear]).await?;
+    let checked = run_cli(&cluster, &["check", &clear]).await?;
     ensure!(
         checked.status.code() == Some(1) && String::from_utf8_lossy(&checked.stdout).contains("LISTED"),
         "{checked:?}"
     );
-    let status = String::from_utf8(run(&cluster, &["cluster", "status"]).await?.stdout)?;
+    let status = String::from_utf8(run_cli(&cluster, &["cluster", "status"]).await?.stdout)?;
     ensure!(status.contains("certificates: the first expires on 20"), "{status}");
-    let plain = Client::new(cluster.router_urls())?;
-    ensure!(check(&plain, &clear).await.is_err(), "a router answers in the clear");
+    let plaintext = Client::new(cluster.router_urls())?;
+    ensure!(check(&plaintext, &clear).await.is_err(), "a router accepted a plaintext request");
     cluster.passed()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn all_tls_certificates_and_the_ca_change_under_load_without_a_failed_check() -> Result<()> {
-    let (mut cluster, Secured(old)) = start().await?;
-    let callers = Callers::start(&cluster, &cluster.ca()).await?;
+async fn certificates_and_ca_rotate_under_load_without_failed_checks() -> Result<()> {
+    let (mut cluster, TlsEnv(old)) = start().await?;
+    let clients = BackgroundClients::start(&cluster, &cluster.ca()).await?;
 
-    // First all trust both CAs, then all have certificates of the new one, and then nobody trusts the old one any more.
-    let new = authority(60)?;
-    for (_, data) in cluster.folders() {
-        trust(&data, &[&old, &new])?;
+    // Rotate in 3 steps: trust both CAs, issue all certificates from the new CA, and stop trusting the old one.
+    let new = test_ca(60)?;
+    for (_, data_dir) in cluster.data_dirs() {
+        trust(&data_dir, &[&old, &new])?;
     }
-    in_use(&cluster, "ca", 2).await?;
-    for (process, data) in cluster.folders() {
-        certify(process, &data, &new, 40)?;
+    wait_for_certificate_count(&cluster, "ca", 2).await?;
+    for (process, data_dir) in cluster.data_dirs() {
+        issue_certificate(process, &data_dir, &new, 40)?;
     }
-    until(NOTICE, "new certificates everywhere", async || {
-        let all = shown(&cluster).await?;
-        Ok(all.iter().all(|text| days_left(text, "own").iter().all(|days| *days > 30)).then_some(()))
+    until(REACTION_TIMEOUT, "new certificates everywhere", async || {
+        let metrics = all_metrics(&cluster).await?;
+        Ok(metrics.iter().all(|text| days_until_expiry(text, "own").iter().all(|days| *days > 30)).then_some(()))
     })
     .await?;
-    for (_, data) in cluster.folders() {
-        trust(&data, &[&new])?;
+    for (_, data_dir) in cluster.data_dirs() {
+        trust(&data_dir, &[&new])?;
     }
-    in_use(&cluster, "ca", 1).await?;
+    wait_for_certificate_count(&cluster, "ca", 1).await?;
 
-    callers.end_after_a_restart(&mut cluster).await?;
+    clients.restart_node_and_stop(&mut cluster).await?;
     cluster.passed()
 }
 
-/// The metrics of all processes.
-pub async fn shown(cluster: &Cluster) -> Result<Vec<String>> {
-    let mut all = Vec::new();
+/// Fetches the metrics of every process.
+pub async fn all_metrics(cluster: &Cluster) -> Result<Vec<String>> {
+    let mut metrics = Vec::new();
     for process in cluster.meta.iter().chain(&cluster.nodes).chain(&cluster.routers) {
-        all.push(process.get("/metrics").await?.text());
+        metrics.push(process.get("/metrics").await?.text());
     }
-    Ok(all)
+    Ok(metrics)
 }
 
-/// For how many days the certificates of a kind are good that a process uses.
-pub fn days_left(metrics: &str, kind: &str) -> Vec<u64> {
-    let is_one = |line: &&str| {
+/// Parses the days until expiry of each certificate of type `kind` from a process's metrics.
+pub fn days_until_expiry(metrics: &str, kind: &str) -> Vec<u64> {
+    let is_match = |line: &&str| {
         line.starts_with("dnc_certificate_expires_seconds") && line.contains(&format!("certificate=\"{kind}\""))
     };
-    let seconds = metrics.lines().filter(is_one).filter_map(|line| line.rsplit_once(' ')?.1.parse::<f64>().ok());
+    let seconds = metrics.lines().filter(is_match).filter_map(|line| line.rsplit_once(' ')?.1.parse::<f64>().ok());
     seconds.map(|seconds| (seconds / 86_400.0) as u64).collect()
 }
 
-/// Waits until each process uses so many certificates of a kind.
-pub async fn in_use(cluster: &Cluster, kind: &str, count: usize) -> Result<()> {
-    until(NOTICE, &format!("{count} {kind} in use everywhere"), async || {
-        Ok(shown(cluster).await?.iter().all(|text| days_left(text, kind).len() == count).then_some(()))
+/// Waits until every process uses exactly `count` certificates of type `kind`.
+pub async fn wait_for_certificate_count(cluster: &Cluster, kind: &str, count: usize) -> Result<()> {
+    until(REACTION_TIMEOUT, &format!("{count} {kind} certificates in every process"), async || {
+        Ok(all_metrics(cluster).await?.iter().all(|text| days_until_expiry(text, kind).len() == count).then_some(()))
     })
     .await
 }
 
-/// What a stranger gets done who has the files of this process.
-async fn with_files_of(data: &Path) -> Result<Tls> {
-    Ok(Tls::load(&secured::files(data), &Role::ALL)?)
+/// Loads the TLS identity in a process's data directory, as an attacker who stole its files could.
+async fn load_identity(data_dir: &Path) -> Result<Tls> {
+    Ok(Tls::load(&tls::tls_files(data_dir), &Role::ALL)?)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn with_a_tls_certificate_of_a_node_one_is_no_other_node_and_no_router() -> Result<()> {
-    let (mut cluster, places) = start().await?;
-    let stolen = with_files_of(&cluster.nodes[0].data).await?;
+async fn node_certificate_cannot_impersonate_another_node_or_a_router() -> Result<()> {
+    let (mut cluster, env) = start().await?;
+    let stolen = load_identity(&cluster.nodes[0].data_dir).await?;
     let endpoint = |address| Endpoint::from_shared(format!("http://{address}"));
 
     let mut node = NodeServiceClient::new(stolen.channel(&endpoint(cluster.nodes[1].grpc)?, Role::Node));
-    let refused = node.get_catalog(GetCatalogRequest { newer_than: 0 }).await.err().context("nodes ask no nodes")?;
-    ensure!(refused.code() == Code::PermissionDenied, "{refused}");
+    let rejection = node
+        .get_catalog(GetCatalogRequest { newer_than: 0 })
+        .await
+        .err()
+        .context("a node must not fetch the catalog from another node")?;
+    ensure!(rejection.code() == Code::PermissionDenied, "{rejection}");
     let mut meta = MetaServiceClient::new(stolen.channel(&endpoint(cluster.meta[0].grpc)?, Role::Meta));
     let change = ReplaceVoterRequest { voter: 2, limit_ms: 1_000 };
-    let refused = meta.replace_voter(change).await.err().context("nodes decide nothing")?;
-    ensure!(refused.code() == Code::PermissionDenied, "{refused}");
+    let rejection = meta.replace_voter(change).await.err().context("a node must not replace a voter")?;
+    ensure!(rejection.code() == Code::PermissionDenied, "{rejection}");
 
-    // Nor does a router change who belongs to a shard.
-    let router = with_files_of(&cluster.routers[0].data).await?;
+    // A router's certificate cannot change the membership of a shard.
+    let router = load_identity(&cluster.routers[0].data_dir).await?;
     let mut node = NodeServiceClient::new(router.channel(&endpoint(cluster.nodes[1].grpc)?, Role::Node));
-    let refused = node.change_group(ChangeGroupRequest::default()).await.err().context("voters alone do")?;
-    ensure!(refused.code() == Code::PermissionDenied, "{refused}");
+    let rejection =
+        node.change_group(ChangeGroupRequest::default()).await.err().context("only meta voters may change a group")?;
+    ensure!(rejection.code() == Code::PermissionDenied, "{rejection}");
 
-    // A node's starts no router, and no node that says it is reached where another one is.
-    let data = cluster.nodes[0].data.clone();
-    let files = secured::files(&data);
+    // A node's certificate cannot start a router, or a node that advertises another node's address.
+    let data_dir = cluster.nodes[0].data_dir.clone();
+    let files = tls::tls_files(&data_dir);
     let flags = ["--tls-cert", "--tls-key", "--tls-ca"].into_iter().zip([&files.cert, &files.key, &files.ca]);
-    let spool = cluster.folder().join("spool").display().to_string();
+    let spool = cluster.dir().join("spool").display().to_string();
     let mut arguments: Vec<String> =
         ["router", "--meta", "127.0.0.1:1", "--spool-dir", &spool].map(String::from).to_vec();
     flags.for_each(|(flag, path)| arguments.extend([flag.to_owned(), path.display().to_string()]));
-    let refused = run(&cluster, &arguments.iter().map(String::as_str).collect::<Vec<_>>()).await?;
-    let said = String::from_utf8_lossy(&refused.stderr);
-    ensure!(said.contains("tls.cert identifies dnc://tests/node/node-0, but this process is a router"), "{said}");
+    let rejection = run_cli(&cluster, &arguments.iter().map(String::as_str).collect::<Vec<_>>()).await?;
+    let stderr = String::from_utf8_lossy(&rejection.stderr);
+    ensure!(stderr.contains("tls.cert identifies dnc://tests/node/node-0, but this process is a router"), "{stderr}");
 
     let victim = cluster.nodes[1].grpc.to_string();
-    cluster.nodes[0].terminate(NOTICE).await?;
+    cluster.nodes[0].terminate(REACTION_TIMEOUT).await?;
     cluster.nodes[0].set_flag("--advertise", &victim)?;
-    cluster.nodes[0].run()?;
-    says(&cluster.nodes[0], &format!("cannot act for the node at {victim}")).await?;
-    drop(places);
+    cluster.nodes[0].spawn()?;
+    wait_for_log(&cluster.nodes[0], &format!("cannot act for the node at {victim}")).await?;
+    drop(env);
     cluster.passed()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_process_with_a_tls_certificate_of_a_foreign_ca_stays_outside_and_says_why() -> Result<()> {
+async fn process_with_foreign_ca_cannot_join_and_logs_reason() -> Result<()> {
     let (mut cluster, _) = start().await?;
-    let foreign = authority(30)?;
-    let (process, data) = cluster.folders().into_iter().next_back().context("a router")?;
-    cluster.routers[0].terminate(NOTICE).await?;
-    trust(&data, &[&foreign])?;
-    certify(process, &data, &foreign, 20)?;
-    cluster.routers[0].run()?;
-    says(&cluster.routers[0], "the peer's certificate is not signed by a trusted CA (tls.ca)").await?;
+    let foreign = test_ca(30)?;
+    let (process, data_dir) = cluster.data_dirs().into_iter().next_back().context("a router")?;
+    cluster.routers[0].terminate(REACTION_TIMEOUT).await?;
+    trust(&data_dir, &[&foreign])?;
+    issue_certificate(process, &data_dir, &foreign, 20)?;
+    cluster.routers[0].spawn()?;
+    wait_for_log(&cluster.routers[0], "the peer's certificate is not signed by a trusted CA (tls.ca)").await?;
     if cluster.routers[0].get("/readyz").await?.status == 200 {
-        bail!("it is ready without having heard of the cluster");
+        bail!("the router is ready without having reached the cluster");
     }
     cluster.passed()
 }

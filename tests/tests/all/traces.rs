@@ -1,4 +1,4 @@
-//! Traces go on from the caller through router and nodes, whichever way a call comes.
+//! A client's trace context propagates through the router to the nodes, for every API.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -9,8 +9,8 @@ use anyhow::{Context, Result, ensure};
 use dnc_proto::v1;
 use dnc_proto::v1::check_service_client::CheckServiceClient;
 use dnc_proto::v1::suppression_service_client::SuppressionServiceClient;
-use dnc_tests::cluster::secured::authority;
-use dnc_tests::cluster::{Cluster, Loopback, Place, Places, Size, Victim};
+use dnc_tests::cluster::tls::test_ca;
+use dnc_tests::cluster::{Cluster, ClusterEnv, ClusterSize, Loopback, Placement, ProcessRef};
 use dnc_tests::process::Role;
 use dnc_tests::{http, wait};
 use dnc_tls::{Mode, Port, Source, Tls};
@@ -21,20 +21,20 @@ use tokio::net::TcpListener;
 use tonic::transport::Server;
 use tonic::{Request, Response, Status};
 
-/// How long spans may take to be sent.
-const LIMIT: Duration = Duration::from_secs(30);
+const EXPORT_TIMEOUT: Duration = Duration::from_secs(30);
 const PHONE_NUMBER: &str = "2015550100";
-/// The span in which all calls are made.
-const CALLER: [u8; 8] = [7; 8];
+/// The parent span of all requests in the test.
+const CLIENT_SPAN_ID: [u8; 8] = [7; 8];
 
-/// Takes what processes send over OTLP.
+/// An OTLP server that stores the spans that it receives.
 #[derive(Clone, Default)]
 struct Collector(Arc<Mutex<Vec<Span>>>);
 
-/// Processes that send their traces there: nodes over https by OpenTelemetry's own variable, the others in the clear by ours.
-struct Traced {
-    clear: SocketAddr,
-    secured: SocketAddr,
+/// A cluster environment that exports traces to the collector. Nodes use HTTPS and the standard OpenTelemetry variable.
+/// The other processes use plaintext and `DNC_OTLP_ENDPOINT`.
+struct TracingEnv {
+    plaintext_addr: SocketAddr,
+    tls_addr: SocketAddr,
     ca: PathBuf,
 }
 
@@ -49,8 +49,8 @@ impl Collector {
         Ok(address)
     }
 
-    /// What came of one trace.
-    fn of(&self, trace: u8) -> Vec<Span> {
+    /// Returns the received spans of the trace whose ID repeats the byte `trace`.
+    fn spans(&self, trace: u8) -> Vec<Span> {
         let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         all.iter().filter(|span| span.trace_id == [trace; 16]).cloned().collect()
     }
@@ -68,91 +68,95 @@ impl TraceService for Collector {
     }
 }
 
-// === impl Traced ===
+// === impl TracingEnv ===
 
-impl Traced {
-    async fn new(collector: &Collector, folder: &Path) -> Result<Traced> {
-        let (authority, ca) = (authority(1)?, folder.join("ca.pem"));
+impl TracingEnv {
+    async fn new(collector: &Collector, dir: &Path) -> Result<TracingEnv> {
+        let (authority, ca) = (test_ca(1)?, dir.join("ca.pem"));
         std::fs::write(&ca, authority.pem())?;
-        let own =
+        let certificate =
             authority.issue(dnc_tls::Role::Router, "collector", &["127.0.0.1".into()], Duration::from_secs(3_600))?;
-        let tls = Tls::open(Source::issued(own.pem(), ca.clone()), Mode::Required, &dnc_tls::Role::ALL)?;
-        Ok(Traced { clear: collector.start(Tls::clear()).await?, secured: collector.start(tls).await?, ca })
+        let tls = Tls::open(Source::issued(certificate.pem(), ca.clone()), Mode::Required, &dnc_tls::Role::ALL)?;
+        Ok(TracingEnv {
+            plaintext_addr: collector.start(Tls::plaintext()).await?,
+            tls_addr: collector.start(tls).await?,
+            ca,
+        })
     }
 }
 
-impl Places for Traced {
-    fn place(&mut self, process: Victim, data: &Path) -> Result<Place> {
-        let mut place = Loopback.place(process, data)?;
+impl ClusterEnv for TracingEnv {
+    fn place(&mut self, process: ProcessRef, data_dir: &Path) -> Result<Placement> {
+        let mut placement = Loopback.place(process, data_dir)?;
         let endpoint = match process.role {
-            Role::Node => ("OTEL_EXPORTER_OTLP_ENDPOINT", format!("https://{}", self.secured)),
-            Role::Meta | Role::Router => ("DNC_OTLP_ENDPOINT", format!("http://{}", self.clear)),
+            Role::Node => ("OTEL_EXPORTER_OTLP_ENDPOINT", format!("https://{}", self.tls_addr)),
+            Role::Meta | Role::Router => ("DNC_OTLP_ENDPOINT", format!("http://{}", self.plaintext_addr)),
         };
         let variables =
             [endpoint, ("SSL_CERT_FILE", self.ca.display().to_string()), ("OTEL_BSP_SCHEDULE_DELAY", "100".into())];
-        place.around.variables.extend(variables.map(|(name, value)| (name.into(), value)));
-        Ok(place)
+        placement.options.env_vars.extend(variables.map(|(name, value)| (name.into(), value)));
+        Ok(placement)
     }
 }
 
-/// Says that a call belongs to this trace.
+/// Builds the W3C `traceparent` header for a request in `trace`.
 fn traceparent(trace: u8) -> String {
     let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
-    format!("00-{}-{}-01", hex(&[trace; 16]), hex(&CALLER))
+    format!("00-{}-{}-01", hex(&[trace; 16]), hex(&CLIENT_SPAN_ID))
 }
 
-fn traced<T>(trace: u8, message: T) -> Result<Request<T>> {
+fn traced_request<T>(trace: u8, message: T) -> Result<Request<T>> {
     let mut request = Request::new(message);
     request.metadata_mut().insert("traceparent", traceparent(trace).parse()?);
     Ok(request)
 }
 
-/// Whether a span of this name is there, and all spans down to it from the caller's.
-fn reaches(spans: &[Span], name: &str) -> bool {
+/// Whether a span called `name` has an unbroken chain of parents up to the client's span.
+fn has_linked_span(spans: &[Span], name: &str) -> bool {
     spans.iter().any(|span| span.name == name && is_linked(spans, span))
 }
 
 fn is_linked(spans: &[Span], span: &Span) -> bool {
     let parent = || spans.iter().find(|parent| parent.span_id == span.parent_span_id);
-    span.parent_span_id == CALLER || parent().is_some_and(|parent| is_linked(spans, parent))
+    span.parent_span_id == CLIENT_SPAN_ID || parent().is_some_and(|parent| is_linked(spans, parent))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn spans_of_routers_and_nodes_are_children_of_the_callers_whichever_way_a_call_comes() -> Result<()> {
+async fn router_and_node_spans_descend_from_client_span_for_every_api() -> Result<()> {
     let collector = Collector::default();
-    let size = Size { routers: 1, ..Size::default() };
-    let folder = tempfile::tempdir()?;
-    let cluster = Cluster::start_in(size, &mut Traced::new(&collector, folder.path()).await?).await?;
+    let size = ClusterSize { routers: 1, ..ClusterSize::default() };
+    let dir = tempfile::tempdir()?;
+    let cluster = Cluster::start_in(size, &mut TracingEnv::new(&collector, dir.path()).await?).await?;
     let url = cluster.router_urls().into_iter().next().context("a router")?;
     let mut checks = CheckServiceClient::connect(url.clone()).await?;
 
-    let one = v1::CheckRequest { phone_number: PHONE_NUMBER.into(), ..v1::CheckRequest::default() };
-    checks.check(traced(1, one.clone())?).await?;
+    let single = v1::CheckRequest { phone_number: PHONE_NUMBER.into(), ..v1::CheckRequest::default() };
+    checks.check(traced_request(1, single.clone())?).await?;
     let numbers = vec![12_015_550_100, 12_015_550_101];
-    checks.packed_check(traced(2, v1::PackedCheckRequest { numbers, ..Default::default() })?).await?;
+    checks.packed_check(traced_request(2, v1::PackedCheckRequest { numbers, ..Default::default() })?).await?;
     let items = vec![v1::BulkItem { phone_number: PHONE_NUMBER.into(), ..v1::BulkItem::default() }];
-    checks.bulk_check(traced(3, v1::BulkCheckRequest { items, ..Default::default() })?).await?;
-    let mut answers = checks.check_stream(traced(4, tokio_stream::once(one))?).await?.into_inner();
-    answers.message().await?.context("an answer")?;
+    checks.bulk_check(traced_request(3, v1::BulkCheckRequest { items, ..Default::default() })?).await?;
+    let mut responses = checks.check_stream(traced_request(4, tokio_stream::once(single))?).await?.into_inner();
+    responses.message().await?.context("no response on the stream")?;
     let path = format!("/api/v1/dnc/check/{PHONE_NUMBER}");
-    let answer = http::send(cluster.routers[0].http, "GET", &path, &[("traceparent", &traceparent(5))], "").await?;
-    ensure!(answer.status == 200, "{answer:?}");
+    let response = http::send(cluster.routers[0].http, "GET", &path, &[("traceparent", &traceparent(5))], "").await?;
+    ensure!(response.status == 200, "{response:?}");
     let opt_out = v1::AddSuppressionRequest {
         phone_number: PHONE_NUMBER.into(),
         reason: "asked".into(),
         added_by: "tests".into(),
         ..v1::AddSuppressionRequest::default()
     };
-    SuppressionServiceClient::connect(url).await?.add_suppression(traced(6, opt_out)?).await?;
+    SuppressionServiceClient::connect(url).await?.add_suppression(traced_request(6, opt_out)?).await?;
 
     for (trace, name) in
         (1..=6).zip(["node_check", "node_check", "node_check", "node_check", "node_check", "node_call"])
     {
-        wait::until(LIMIT, &format!("{name} in trace {trace}"), async || {
-            Ok(reaches(&collector.of(trace), name).then_some(()))
+        wait::until(EXPORT_TIMEOUT, &format!("{name} in trace {trace}"), async || {
+            Ok(has_linked_span(&collector.spans(trace), name).then_some(()))
         })
         .await?;
-        ensure!(!format!("{:?}", collector.of(trace)).contains(PHONE_NUMBER), "a number in trace {trace}");
+        ensure!(!format!("{:?}", collector.spans(trace)).contains(PHONE_NUMBER), "a number in trace {trace}");
     }
     cluster.passed()
 }

@@ -5,36 +5,36 @@ use dnc_proto::v1;
 use dnc_proto::v1::upload_service_client::UploadServiceClient;
 use dnc_proto::v1::{upload_exemptions_request, upload_removals_request, upload_suppressions_request};
 use dnc_tests::http;
-use dnc_tests::ordinary::ago;
+use dnc_tests::ordinary::days_ago;
 use serde_json::{Value, json};
 
-use super::routine::Office;
+use super::cli_mistakes::DevCli;
 
 const ADD: &str = "suppression/upload?reason=asked&added_by=crm";
 const REMOVE: &str = "suppression/upload-removals?reason=mistake";
 const EXEMPT: &str = "exemptions/upload?source=shop&granted_by=crm";
 
-async fn upload(office: &Office, path: &str, file: &str, status: u16) -> Result<Value> {
+async fn upload(cli: &DevCli, path: &str, file: &str, status: u16) -> Result<Value> {
     let headers = [("content-type", "application/octet-stream")];
     let response =
-        http::send(office.dev.rest(), "POST", &format!("/api/v1/dnc/{path}"), &headers, file.to_owned()).await?;
+        http::send(cli.dev.rest(), "POST", &format!("/api/v1/dnc/{path}"), &headers, file.to_owned()).await?;
     ensure!(response.status == status, "{path}: {} {}", response.status, response.text());
     response.json()
 }
 
-/// The stored fields of the opt-outs of an exchange, with the exchange left out.
-fn stored(office: &Office, exchange: u32) -> Result<Vec<String>> {
-    let found: Value = serde_json::from_str(&office.run(&format!("suppress search --prefix 312{exchange} -o json"))?)?;
-    let shown = |entry: &Value| {
+/// Returns the stored fields of each opt-out in `exchange`, with the number shortened to its last 4 digits.
+fn stored_opt_outs(cli: &DevCli, exchange: u32) -> Result<Vec<String>> {
+    let result: Value = serde_json::from_str(&cli.run(&format!("suppress search --prefix 312{exchange} -o json"))?)?;
+    let format_entry = |entry: &Value| {
         let fields = ["phone_number", "requested_at", "consumer_name", "added_by", "notes"];
         fields.map(|name| entry[name].as_str().unwrap_or_default()).join("|")[8..].to_owned()
     };
-    Ok(found["suppressions"].as_array().into_iter().flatten().map(shown).collect())
+    Ok(result["suppressions"].as_array().into_iter().flatten().map(format_entry).collect())
 }
 
 #[tokio::test]
 async fn opt_out_files_are_read_alike_by_the_command_line_and_rest() -> Result<()> {
-    let office = Office::open().await?;
+    let cli = DevCli::start().await?;
     // `#` stands for the area code and exchange.
     let files: [(&str, Result<&[&str], &str>); 7] = [
         ("Landline;WhatsApp\n#0101;#0102\n", Ok(&["0101|||crm|", "0102|||crm|"])),
@@ -49,57 +49,57 @@ async fn opt_out_files_are_read_alike_by_the_command_line_and_rest() -> Result<(
         ("<html><body>Sign in, or call #0101</body></html>", Err("web page")),
     ];
     for (exchange, (file, expected)) in (620..).step_by(2).zip(files) {
-        office.write("file", &file.replace('#', &format!("312{exchange}")))?;
+        cli.write("file", &file.replace('#', &format!("312{exchange}")))?;
         let (command, other) = ("suppress bulk-add file --reason asked --added-by crm", exchange + 1);
         let body = file.replace('#', &format!("312{other}"));
         match expected {
-            Ok(_) => drop((office.run(command)?, upload(&office, ADD, &body, 200).await?)),
-            Err(words) => {
-                office.rejects(command, words)?;
-                let problem = upload(&office, ADD, &body, 400).await?.to_string();
-                ensure!(problem.contains(words) && !problem.contains("--"), "{problem}");
+            Ok(_) => drop((cli.run(command)?, upload(&cli, ADD, &body, 200).await?)),
+            Err(message) => {
+                cli.expect_error(command, message)?;
+                let problem = upload(&cli, ADD, &body, 400).await?.to_string();
+                ensure!(problem.contains(message) && !problem.contains("--"), "{problem}");
             }
         }
-        for found in [stored(&office, exchange)?, stored(&office, other)?] {
-            ensure!(found == expected.unwrap_or_default(), "{file}: {found:?}");
+        for actual in [stored_opt_outs(&cli, exchange)?, stored_opt_outs(&cli, other)?] {
+            ensure!(actual == expected.unwrap_or_default(), "{file}: {actual:?}");
         }
     }
-    office.dev.end().await
+    cli.dev.stop().await
 }
 
 #[tokio::test]
-async fn an_upload_can_be_previewed_repeated_and_undone() -> Result<()> {
-    let office = Office::open().await?;
+async fn upload_can_be_previewed_retried_and_undone() -> Result<()> {
+    let cli = DevCli::start().await?;
     let numbers: String = (0..6_000).map(|line| format!("312620{line:04}\n")).collect();
     let file = format!("Phone\nnone\n{numbers}");
-    let preview = upload(&office, "suppression/upload?dry_run=true", &file, 207).await?;
+    let preview = upload(&cli, "suppression/upload?dry_run=true", &file, 207).await?;
     ensure!((&preview["valid"], &preview["applied"]) == (&json!(6_000), &json!(0)), "{preview}");
-    upload(&office, ADD, &file, 400).await?;
-    ensure!(stored(&office, 620)?.is_empty());
+    upload(&cli, ADD, &file, 400).await?;
+    ensure!(stored_opt_outs(&cli, 620)?.is_empty());
 
-    let first = upload(&office, &format!("{ADD}&partial=true"), &file, 207).await?;
+    let first = upload(&cli, &format!("{ADD}&partial=true"), &file, 207).await?;
     ensure!(first["applied"] == 6_000 && first["rejects"] == "Phone,rejected_because\nnone,not a number\n", "{first}");
-    let again = format!("{ADD}&partial=true&request_id={}", first["request_id"].as_str().unwrap_or_default());
-    upload(&office, &again, &file, 207).await?;
-    upload(&office, REMOVE, "phone,dnc\n3126200000,no\n3126205999,yes\n", 400).await?;
-    let removal = upload(&office, REMOVE, "3126200000\n3126205999\n", 200).await?;
-    ensure!(removal["removed"] == 2, "each number was added once: {removal}");
-    office.dev.end().await
+    let retry = format!("{ADD}&partial=true&request_id={}", first["request_id"].as_str().unwrap_or_default());
+    upload(&cli, &retry, &file, 207).await?;
+    upload(&cli, REMOVE, "phone,dnc\n3126200000,no\n3126205999,yes\n", 400).await?;
+    let removal = upload(&cli, REMOVE, "3126200000\n3126205999\n", 200).await?;
+    ensure!(removal["removed"] == 2, "the retry should add no duplicates: {removal}");
+    cli.dev.stop().await
 }
 
 #[tokio::test]
 async fn a_dry_run_fails_where_the_upload_would_fail_as_a_whole() -> Result<()> {
-    let office = Office::open().await?;
-    upload(&office, &format!("{REMOVE}&dry_run=true&registry=misspelled"), "3126200000\n", 404).await?;
+    let cli = DevCli::start().await?;
+    upload(&cli, &format!("{REMOVE}&dry_run=true&registry=misspelled"), "3126200000\n", 404).await?;
     let (path, header) = (format!("{EXEMPT}&dry_run=true"), "phone,purchase_date\n");
-    upload(&office, &format!("{path}&replace=true"), header, 400).await?;
-    upload(&office, &path, &format!("{header}3126200000,soon\n"), 207).await?;
-    office.dev.end().await
+    upload(&cli, &format!("{path}&replace=true"), header, 400).await?;
+    upload(&cli, &path, &format!("{header}3126200000,soon\n"), 207).await?;
+    cli.dev.stop().await
 }
 
 #[tokio::test]
 async fn files_are_uploaded_in_chunks_over_grpc() -> Result<()> {
-    /// The messages of an upload whose chunks end within a line.
+    /// Builds an upload stream whose chunk boundaries fall inside lines.
     macro_rules! parts {
         ($request:ident, $module:ident, $header:expr, $file:expr) => {{
             let chunks = $file.as_bytes().chunks(7).map(|chunk| $module::Part::Chunk(chunk.to_vec().into()));
@@ -107,8 +107,8 @@ async fn files_are_uploaded_in_chunks_over_grpc() -> Result<()> {
             futures::stream::iter(parts.map(|part| v1::$request { part: Some(part) }).collect::<Vec<_>>())
         }};
     }
-    let office = Office::open().await?;
-    let mut client = UploadServiceClient::connect(format!("http://{}", office.dev.grpc())).await?;
+    let cli = DevCli::start().await?;
+    let mut client = UploadServiceClient::connect(format!("http://{}", cli.dev.grpc())).await?;
 
     let header = v1::UploadSuppressionsHeader { reason: "asked".into(), added_by: "crm".into(), ..Default::default() };
     let parts = parts!(UploadSuppressionsRequest, upload_suppressions_request, header, "3126200000\n3126200001\n");
@@ -117,42 +117,44 @@ async fn files_are_uploaded_in_chunks_over_grpc() -> Result<()> {
     let header = v1::UploadRemovalsHeader { reason: "mistake".into(), ..Default::default() };
     let parts = parts!(UploadRemovalsRequest, upload_removals_request, header, "3126200001\n");
     ensure!(client.upload_removals(parts).await?.into_inner().removed == 1);
-    office.run("check 3126200000 --expect listed")?;
-    office.run("check 3126200001 --expect clear")?;
+    cli.run("check 3126200000 --expect listed")?;
+    cli.run("check 3126200001 --expect clear")?;
 
-    office.run("check 3125550102 --expect listed")?;
+    cli.run("check 3125550102 --expect listed")?;
     let header = v1::UploadExemptionsHeader { source: "shop".into(), granted_by: "crm".into(), ..Default::default() };
-    let file = format!("phone,purchase_date\n3125550102,{}\n", ago(30));
+    let file = format!("phone,purchase_date\n3125550102,{}\n", days_ago(30));
     let parts = parts!(UploadExemptionsRequest, upload_exemptions_request, header, file);
     ensure!(client.upload_exemptions(parts).await?.into_inner().applied == 1);
-    office.run("check 3125550102 --expect clear")?;
-    office.dev.end().await
+    cli.run("check 3125550102 --expect clear")?;
+    cli.dev.stop().await
 }
 
 #[tokio::test]
 async fn a_purchase_after_an_old_opt_out_is_exempt_and_a_later_file_can_withdraw_it() -> Result<()> {
-    let office = Office::open().await?;
-    office.run(&format!("suppress add 3125550100 --reason asked --added-by kim --requested-at {}", ago(60)))?;
-    office.run("suppress add 3125550101 --reason asked --added-by kim")?;
+    let cli = DevCli::start().await?;
+    cli.run(&format!("suppress add 3125550100 --reason asked --added-by kim --requested-at {}", days_ago(60)))?;
+    cli.run("suppress add 3125550101 --reason asked --added-by kim")?;
     let rows = |lines: &[u32]| -> String {
-        lines.iter().fold("Name,Phone,Closed\n".into(), |file, line| format!("{file}A,3125550{line},{}\n", ago(30)))
+        lines
+            .iter()
+            .fold("Name,Phone,Closed\n".into(), |file, line| format!("{file}A,3125550{line},{}\n", days_ago(30)))
     };
-    upload(&office, EXEMPT, &rows(&[100]), 400).await?;
+    upload(&cli, EXEMPT, &rows(&[100]), 400).await?;
     let path = format!("{EXEMPT}&column=purchase_date%3DClosed");
-    let first = upload(&office, &path, &rows(&[100, 101, 102]), 200).await?;
+    let first = upload(&cli, &path, &rows(&[100, 101, 102]), 200).await?;
     ensure!((&first["applied"], &first["superseded"]) == (&json!(2), &json!(1)), "{first}");
-    office.run("check 3125550100 --expect listed")?;
-    office.run("check 3125550102 --expect clear")?;
+    cli.run("check 3125550100 --expect listed")?;
+    cli.run("check 3125550102 --expect clear")?;
 
-    let problem = upload(&office, &format!("{path}&replace=true"), &rows(&[100]), 400).await?.to_string();
+    let problem = upload(&cli, &format!("{path}&replace=true"), &rows(&[100]), 400).await?.to_string();
     ensure!(problem.contains("force=true") && problem.contains("STILL IN FORCE"), "{problem}");
-    ensure!(upload(&office, &format!("{path}&replace=true&force=true"), &rows(&[100]), 200).await?["removed"] == 1);
-    office.run("check 3125550102 --expect listed")?;
+    ensure!(upload(&cli, &format!("{path}&replace=true&force=true"), &rows(&[100]), 200).await?["removed"] == 1);
+    cli.run("check 3125550102 --expect listed")?;
 
     // An export carries the date to another tenant.
-    office.write("all.csv", &office.run("suppress export --format csv")?)?;
-    office.run("tenant create other")?;
-    office.run("suppress import all.csv --tenant other")?;
-    ensure!(office.run("suppress search --number 3125550100 --tenant other")?.contains(&ago(60).to_string()));
-    office.dev.end().await
+    cli.write("all.csv", &cli.run("suppress export --format csv")?)?;
+    cli.run("tenant create other")?;
+    cli.run("suppress import all.csv --tenant other")?;
+    ensure!(cli.run("suppress search --number 3125550100 --tenant other")?.contains(&days_ago(60).to_string()));
+    cli.dev.stop().await
 }

@@ -1,11 +1,11 @@
-//! One replica of one group on a host, and the host's end of all of them.
+//! A local replica of a Raft group ([`Group`]), and the simulated host that runs such replicas ([`Host`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_consensus::{
-    GroupId, Lease, LogPosition, Machine, MachineError, Membership, MembershipChange, NodeId, Tail, Workbench,
+    GroupId, Lease, LogPosition, MachineError, Membership, MembershipChange, NodeId, StateMachine, Tail, Workbench,
 };
 use dnc_core::codec;
 use openraft::async_runtime::watch::WatchReceiver;
@@ -19,23 +19,24 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::leadership::simulated;
+use super::leadership::clock_reading;
 use super::log::LogStore;
-use super::machine::StateMachine;
-use super::network::Clients;
-use super::{Command, Pairs, Raft, Rt, SnapshotMeta, Types, Vote, log_id, position};
-use crate::disk::{Disk, Write};
-use crate::net::Port;
-use crate::plan::Plant;
-use crate::world::{Dice, World};
+use super::machine::StateMachineAdapter;
+use super::network::NetworkFactory;
+use super::{Command, Raft, SimRuntime, SnapshotMeta, SnapshotPairs, TypeConfig, Vote, log_id, position};
+use crate::config::PlantedBug;
+use crate::disk::{Disk, DiskWrite};
+use crate::net::Endpoint;
+use crate::world::{SimRng, World};
 
-/// What a replica that has just started may owe to the leader of its earlier life; as in the product.
-const LEASE: Duration = Duration::from_millis(1_000);
+/// The leader lease period, as in production. A replica waits this long after it starts, because it may have granted a
+/// lease before the restart.
+const LEASE_DURATION: Duration = Duration::from_millis(1_000);
 
-/// Where other members are reached: the host of a node.
-pub type Peers = Arc<dyn Fn(NodeId) -> Option<String> + Send + Sync>;
+/// Maps a member's node ID to its host name.
+pub type PeerResolver = Arc<dyn Fn(NodeId) -> Option<String> + Send + Sync>;
 
-/// One life of a host. Clones are the same.
+/// A shared handle to a running host. A restart creates a new one.
 #[derive(Clone)]
 pub struct Host {
     inner: Arc<HostInner>,
@@ -43,99 +44,99 @@ pub struct Host {
 
 struct HostInner {
     world: World,
-    port: Port,
+    endpoint: Endpoint,
     disk: Disk,
     flusher: Flusher,
-    dice: Dice,
+    rng: SimRng,
     groups: Mutex<BTreeMap<GroupId, Group>>,
 }
 
-/// Syncs for all groups of a host, one after another.
+/// Syncs the disk for all groups of a host, one batch at a time.
 #[derive(Clone)]
 pub struct Flusher {
     queue: mpsc::UnboundedSender<(u64, Box<dyn FnOnce() + Send>)>,
 }
 
-/// What a replica's log, its state machine and its readers share.
-pub struct Parts {
+/// The state shared by a replica's log, state machine and readers.
+pub struct ReplicaContext {
     pub(super) id: GroupId,
     pub(super) workbench_id: GroupId,
-    pub(super) machine: Arc<dyn Machine>,
+    pub(super) machine: Arc<dyn StateMachine>,
     pub(super) tail: dnc_consensus::TailCell,
     host: Host,
 }
 
-/// A replica that runs. Clones are the same replica.
+/// A shared handle to a running replica.
 #[derive(Clone)]
 pub struct Group {
     pub(super) raft: Raft,
-    pub(super) parts: Arc<Parts>,
-    /// The product's own.
+    pub(super) context: Arc<ReplicaContext>,
+    /// The production lease implementation.
     pub(super) lease: Arc<Lease>,
     pub(super) ready_at: Instant,
 }
 
-/// A write without an answer.
+/// A write that did not return a reply.
 #[derive(Debug)]
 pub enum WriteError {
-    /// Not done.
+    /// The write was not applied. Contains the leader's ID, if known.
     NotLeader(Option<NodeId>),
-    /// It may be done.
+    /// The write may or may not be applied.
     Unknown(String),
 }
 
-/// A change of a group that was not seen done.
+/// A membership change or leadership transfer that was not confirmed.
 #[derive(Debug)]
-pub enum Refused {
-    /// Not done.
+pub enum GroupChangeError {
+    /// Nothing changed, because this replica is not the leader. Contains the leader's ID, if known.
     NotLeader(Option<NodeId>),
-    /// Not done.
-    Refused(String),
-    /// It may be done.
+    /// Nothing changed, for the given reason.
+    Rejected(String),
+    /// The change may or may not take effect.
     Unknown(String),
 }
 
 // === impl Host ===
 
 impl Host {
-    /// A host that begins a life.
-    pub fn new(world: World, port: Port, disk: Disk, dice: Dice) -> Host {
-        let flusher = Flusher::start(disk.clone(), dice.clone());
+    /// Creates a freshly booted host with no running replicas.
+    pub fn new(world: World, endpoint: Endpoint, disk: Disk, rng: SimRng) -> Host {
+        let flusher = Flusher::start(disk.clone(), rng.clone());
         let groups = Mutex::default();
-        Host { inner: Arc::new(HostInner { world, port, disk, flusher, dice, groups }) }
+        Host { inner: Arc::new(HostInner { world, endpoint, disk, flusher, rng, groups }) }
     }
 
-    /// Its name.
+    /// The host name in the simulation.
     pub fn name(&self) -> &str {
-        self.inner.port.name()
+        self.inner.endpoint.name()
     }
 
-    /// The world that it is in.
+    /// The state shared by the whole simulation.
     pub fn world(&self) -> &World {
         &self.inner.world
     }
 
-    /// Its end of the network.
-    pub fn port(&self) -> &Port {
-        &self.inner.port
+    /// The host's network endpoint.
+    pub fn endpoint(&self) -> &Endpoint {
+        &self.inner.endpoint
     }
 
-    /// Its disk.
+    /// The host's disk, which survives restarts.
     pub fn disk(&self) -> &Disk {
         &self.inner.disk
     }
 
-    /// Its chance.
-    pub fn dice(&self) -> &Dice {
-        &self.inner.dice
+    /// The host's seeded random number generator.
+    pub fn rng(&self) -> &SimRng {
+        &self.inner.rng
     }
 
-    /// Returns when all that was written is synced.
-    pub async fn flushed(&self) {
+    /// Waits until all earlier writes are synced.
+    pub async fn flush(&self) {
         let (tx, rx) = oneshot::channel();
-        let written = self.disk().write(Write::Nothing);
+        let seq = self.disk().write(DiskWrite::Noop);
         self.inner.flusher.submit(
-            written,
+            seq,
             Box::new(move || {
                 let _ = tx.send(());
             }),
@@ -143,42 +144,43 @@ impl Host {
         let _ = rx.await;
     }
 
-    /// A group that runs here.
+    /// Returns the local replica of a group, if it is running.
     pub fn group(&self, id: GroupId) -> Option<Group> {
         self.inner.groups.lock().get(&id).cloned()
     }
 
-    /// Its life is over: nobody asks its groups any more.
-    pub fn forget_groups(&self) {
+    /// Drops the handles to all replicas after the host has gone down.
+    pub fn clear_groups(&self) {
         let groups = std::mem::take(&mut *self.inner.groups.lock());
         drop(groups);
     }
 
-    /// Brings a replica to life.
+    /// Starts a replica from its state on disk.
     pub async fn start(
         &self,
         id: GroupId,
-        me: NodeId,
-        machine: Arc<dyn Machine>,
-        peers: Peers,
+        node_id: NodeId,
+        machine: Arc<dyn StateMachine>,
+        peers: PeerResolver,
     ) -> Result<Group, MachineError> {
-        let ready_at = Instant::now() + LEASE;
-        let parts = Arc::new(Parts { id, workbench_id: id, machine, tail: Default::default(), host: self.clone() });
-        let state_machine = StateMachine::open(parts.clone())?;
-        let log = LogStore { parts: parts.clone() };
-        let lease = Arc::new(Lease::new(LEASE, simulated(Instant::now())));
-        let clients = Clients { port: self.port().clone(), group: id, peers, lease: lease.clone() };
-        let config = Arc::new(config(self.inner.world.plan().snapshot_entries));
-        let raft = Raft::new(me, config, clients, log, state_machine).await.map_err(MachineError::new)?;
-        let group = Group { raft, parts, lease, ready_at };
+        let ready_at = Instant::now() + LEASE_DURATION;
+        let context =
+            Arc::new(ReplicaContext { id, workbench_id: id, machine, tail: Default::default(), host: self.clone() });
+        let state_machine = StateMachineAdapter::open(context.clone())?;
+        let log = LogStore { context: context.clone() };
+        let lease = Arc::new(Lease::new(LEASE_DURATION, clock_reading(Instant::now())));
+        let network = NetworkFactory { endpoint: self.endpoint().clone(), group: id, peers, lease: lease.clone() };
+        let config = Arc::new(config(self.inner.world.config().snapshot_entries));
+        let raft = Raft::new(node_id, config, network, log, state_machine).await.map_err(MachineError::new)?;
+        let group = Group { raft, context, lease, ready_at };
         self.inner.groups.lock().insert(id, group.clone());
-        drop(Rt::spawn(group.clone().stay_watched()));
-        let campaigning = group.clone();
-        drop(Rt::spawn(async move {
-            if !campaigning.is_ready() {
+        drop(SimRuntime::spawn(group.clone().monitor_lease()));
+        let candidate = group.clone();
+        drop(SimRuntime::spawn(async move {
+            if !candidate.is_ready() {
                 tokio::time::sleep_until(ready_at).await;
             }
-            campaigning.raft.runtime_config().elect(true);
+            candidate.raft.runtime_config().elect(true);
         }));
         Ok(group)
     }
@@ -191,50 +193,55 @@ impl Host {
         }
     }
 
-    /// Answers a call of another member: `raft/group/node/kind`.
-    pub async fn answer(&self, path: &str, body: Vec<u8>) -> Result<Vec<u8>, String> {
-        let mut words = path.split('/').skip(1);
-        let mut number = || words.next().and_then(|word| word.parse::<u64>().ok()).ok_or("a malformed call");
-        let (id, to) = (GroupId(number()?), number()?);
-        let kind = words.next().unwrap_or_default();
-        let group = self.group(id).filter(|group| group.me() == to).ok_or("there is no such replica here")?;
+    /// Handles a Raft RPC from another member. `path` has the form `raft/<group>/<node>/<kind>`.
+    pub async fn handle_rpc(&self, path: &str, body: Vec<u8>) -> Result<Vec<u8>, String> {
+        let mut segments = path.split('/').skip(1);
+        let mut next_number =
+            || segments.next().and_then(|segment| segment.parse::<u64>().ok()).ok_or("a malformed call");
+        let (id, to) = (GroupId(next_number()?), next_number()?);
+        let kind = segments.next().unwrap_or_default();
+        let group = self.group(id).filter(|group| group.node_id() == to).ok_or("there is no such replica here")?;
         if kind != "append" && kind != "snapshot" && !group.may_vote() {
-            return Err("this replica takes no part in elections yet".to_owned());
+            return Err("this replica cannot vote yet".to_owned());
         }
         let raft = &group.raft;
         match kind {
-            "append" => said(raft.append_entries(heard::<AppendEntriesRequest<Types>>(&body)?).await),
-            "vote" => {
-                let request = heard::<VoteRequest<Types>>(&body)?;
-                let term = request.vote.leader_id.term;
-                let answer = raft.vote(request).await;
-                if answer.as_ref().is_ok_and(|answer| answer.vote_granted) {
-                    group.lease.voted(term);
-                }
-                said(answer)
+            "append" => {
+                encode_response(raft.append_entries(decode_request::<AppendEntriesRequest<TypeConfig>>(&body)?).await)
             }
-            "prevote" => said(raft.pre_vote(heard::<VoteRequest<Types>>(&body)?).await),
-            "transfer" => said(raft.handle_transfer_leader(heard::<TransferLeaderRequest<Types>>(&body)?).await),
+            "vote" => {
+                let request = decode_request::<VoteRequest<TypeConfig>>(&body)?;
+                let term = request.vote.leader_id.term;
+                let response = raft.vote(request).await;
+                if response.as_ref().is_ok_and(|response| response.vote_granted) {
+                    group.lease.record_vote(term);
+                }
+                encode_response(response)
+            }
+            "prevote" => encode_response(raft.pre_vote(decode_request::<VoteRequest<TypeConfig>>(&body)?).await),
+            "transfer" => encode_response(
+                raft.handle_transfer_leader(decode_request::<TransferLeaderRequest<TypeConfig>>(&body)?).await,
+            ),
             "snapshot" => {
-                let (vote, meta, pairs) = heard::<(Vote, SnapshotMeta, Vec<(Vec<u8>, Vec<u8>)>)>(&body)?;
-                let snapshot = super::Snapshot { meta, snapshot: Pairs::new(pairs) };
-                said(raft.install_full_snapshot(vote, snapshot).await)
+                let (vote, meta, pairs) = decode_request::<(Vote, SnapshotMeta, Vec<(Vec<u8>, Vec<u8>)>)>(&body)?;
+                let snapshot = super::Snapshot { meta, snapshot: SnapshotPairs::new(pairs) };
+                encode_response(raft.install_full_snapshot(vote, snapshot).await)
             }
             _ => Err("a malformed call".to_owned()),
         }
     }
 }
 
-fn heard<T: DeserializeOwned>(body: &[u8]) -> Result<T, String> {
+fn decode_request<T: DeserializeOwned>(body: &[u8]) -> Result<T, String> {
     codec::decode(body).map_err(|error| error.to_string())
 }
 
-fn said<T: Serialize, E: std::fmt::Display>(answer: Result<T, E>) -> Result<Vec<u8>, String> {
-    answer.map(|answer| codec::encode(&answer)).map_err(|error| error.to_string())
+fn encode_response<T: Serialize, E: std::fmt::Display>(response: Result<T, E>) -> Result<Vec<u8>, String> {
+    response.map(|response| codec::encode(&response)).map_err(|error| error.to_string())
 }
 
 fn config(snapshot_entries: u64) -> openraft::Config {
-    // The product's settings, but for snapshots, which come far more often.
+    // The production settings, except that snapshots are far more frequent.
     openraft::Config {
         cluster_name: "simulated".to_owned(),
         heartbeat_interval: 100,
@@ -261,37 +268,37 @@ fn config(snapshot_entries: u64) -> openraft::Config {
 // === impl Flusher ===
 
 impl Flusher {
-    // Raft bounds what it has under way, and each entry waits for one sync.
-    #[allow(clippy::disallowed_methods, reason = "what is sent is bounded by what Raft has under way")]
-    fn start(disk: Disk, dice: Dice) -> Flusher {
-        let (queue, mut waiting) = mpsc::unbounded_channel::<(u64, Box<dyn FnOnce() + Send>)>();
-        drop(Rt::spawn(async move {
-            while let Some(first) = waiting.recv().await {
+    // Raft limits its writes in flight, and each queue item waits for only one sync.
+    #[allow(clippy::disallowed_methods, reason = "bounded by Raft's writes in flight")]
+    fn start(disk: Disk, rng: SimRng) -> Flusher {
+        let (queue, mut receiver) = mpsc::unbounded_channel::<(u64, Box<dyn FnOnce() + Send>)>();
+        drop(SimRuntime::spawn(async move {
+            while let Some(first) = receiver.recv().await {
                 let mut batch = vec![first];
-                while let Ok(next) = waiting.try_recv() {
+                while let Ok(next) = receiver.try_recv() {
                     batch.push(next);
                 }
-                sleep(dice.sync_time()).await;
-                let upto = batch.iter().map(|(written, _)| *written).max().unwrap_or(0);
-                disk.sync(upto);
-                for (_, done) in batch {
-                    done();
+                sleep(rng.sync_time()).await;
+                let last_seq = batch.iter().map(|(seq, _)| *seq).max().unwrap_or(0);
+                disk.sync(last_seq);
+                for (_, on_synced) in batch {
+                    on_synced();
                 }
             }
         }));
         Flusher { queue }
     }
 
-    /// Calls back when this write is synced.
-    pub fn submit(&self, written: u64, done: Box<dyn FnOnce() + Send>) {
-        // Only when the host's life ends there is nobody to take it.
-        let _ = self.queue.send((written, done));
+    /// Calls `on_synced` once the write with sequence number `seq` is durable.
+    pub fn submit(&self, seq: u64, on_synced: Box<dyn FnOnce() + Send>) {
+        // The receiver is gone only after the host has crashed.
+        let _ = self.queue.send((seq, on_synced));
     }
 }
 
-// === impl Parts ===
+// === impl ReplicaContext ===
 
-impl Parts {
+impl ReplicaContext {
     pub(super) fn disk(&self) -> &Disk {
         self.host.disk()
     }
@@ -304,106 +311,107 @@ impl Parts {
         self.host.world().workbench()
     }
 
-    pub(super) async fn flushed(&self) {
-        self.host.flushed().await;
+    pub(super) async fn flush(&self) {
+        self.host.flush().await;
     }
 
-    /// Time passes, now and then.
-    pub(super) async fn dawdle(&self) {
-        if let Some(pause) = self.host.dice().apply_pause() {
+    /// Occasionally sleeps for a random time.
+    pub(super) async fn maybe_delay(&self) {
+        if let Some(pause) = self.host.rng().apply_pause() {
             sleep(pause).await;
         }
     }
 
-    pub(super) fn plants(&self, plant: Plant) -> bool {
-        self.host.world().plants(plant)
+    pub(super) fn has_bug(&self, bug: PlantedBug) -> bool {
+        self.host.world().has_bug(bug)
     }
 
-    pub(super) fn watch_committed(&self, term: u64) {
-        self.host.world().watch().committed(self.id, term);
+    pub(super) fn observe_commit(&self, term: u64) {
+        self.host.world().invariants().observe_commit(self.id, term);
     }
 
-    pub(super) fn watch_lease(&self, node: NodeId, term: u64) {
-        self.host.world().watch().leased(self.id, node, term);
+    pub(super) fn observe_lease(&self, node: NodeId, term: u64) {
+        self.host.world().invariants().observe_lease(self.id, node, term);
     }
 
-    pub(super) fn watch_membership(&self, at: LogPosition, membership: &Membership) {
-        self.host.world().watch().membership(self.id, at, membership);
+    pub(super) fn observe_membership(&self, at: LogPosition, membership: &Membership) {
+        self.host.world().invariants().observe_membership(self.id, at, membership);
     }
 }
 
 // === impl Group ===
 
 impl Group {
-    /// The group.
+    /// The ID of the Raft group.
     pub fn id(&self) -> GroupId {
-        self.parts.id
+        self.context.id
     }
 
-    fn me(&self) -> NodeId {
-        self.seen(|metrics| metrics.id)
+    fn node_id(&self) -> NodeId {
+        self.with_metrics(|metrics| metrics.id)
     }
 
     fn is_ready(&self) -> bool {
-        Instant::now() >= self.ready_at || self.parts.plants(Plant::VotesTooSoon)
+        Instant::now() >= self.ready_at || self.context.has_bug(PlantedBug::VotesTooSoon)
     }
 
-    /// No lease of an earlier life is owed any more, and its log has what that life's had.
+    /// Returns whether any lease from before the restart has expired, and the log has caught up with that of any
+    /// discarded predecessor.
     fn may_vote(&self) -> bool {
-        let floor = self.parts.disk().group(self.parts.id, |content| content.floor);
+        let floor = self.context.disk().group(self.context.id, |state| state.vote_floor);
         self.is_ready() && self.tail().last >= floor
     }
 
-    pub(super) fn seen<T>(&self, look: impl FnOnce(&RaftMetrics<Types>) -> T) -> T {
-        look(&self.raft.metrics().borrow_watched())
+    pub(super) fn with_metrics<T>(&self, read: impl FnOnce(&RaftMetrics<TypeConfig>) -> T) -> T {
+        read(&self.raft.metrics().borrow_watched())
     }
 
     /// The end of the log, applied or not.
     pub fn tail(&self) -> Tail {
-        self.parts.tail.read()
+        self.context.tail.read()
     }
 
-    /// Who leads, as far as this replica knows.
+    /// The current leader, as far as this replica knows.
     pub fn leader(&self) -> Option<NodeId> {
-        self.seen(|metrics| metrics.current_leader)
+        self.with_metrics(|metrics| metrics.current_leader)
     }
 
-    /// This replica leads, as far as it knows.
+    /// Returns whether this replica believes that it is the leader.
     pub fn is_leader(&self) -> bool {
-        self.seen(|metrics| metrics.state == ServerState::Leader)
+        self.with_metrics(|metrics| metrics.state == ServerState::Leader)
     }
 
-    /// The newest entry that is part of the state.
+    /// The position of the last applied entry.
     pub fn applied(&self) -> Option<LogPosition> {
-        self.seen(|metrics| metrics.last_applied.as_ref().map(position))
+        self.with_metrics(|metrics| metrics.last_applied.as_ref().map(position))
     }
 
     /// The newest entry that is known to be committed.
     pub fn committed(&self) -> Option<LogPosition> {
-        self.seen(|metrics| metrics.local_committed.as_ref().map(position))
+        self.with_metrics(|metrics| metrics.local_committed.as_ref().map(position))
     }
 
-    /// On the leader: how far the log of each other replica agrees with its own.
+    /// On the leader, the last position at which each replica's log matches the leader's.
     pub fn matched(&self) -> BTreeMap<NodeId, Option<LogPosition>> {
-        self.seen(|metrics| {
+        self.with_metrics(|metrics| {
             let matched = metrics.replication.iter().flatten();
             matched.map(|(node, at)| (*node, at.as_ref().map(position))).collect()
         })
     }
 
-    /// Why it does nothing any more, if so.
+    /// The fatal error that stopped this replica, if any.
     pub fn failure(&self) -> Option<String> {
-        self.seen(|metrics| metrics.running_state.as_ref().err().map(ToString::to_string))
+        self.with_metrics(|metrics| metrics.running_state.as_ref().err().map(ToString::to_string))
     }
 
-    /// Makes the first membership, unless there is one.
+    /// Sets the initial membership, unless the group already has one.
     pub async fn initialize(&self, voters: BTreeSet<NodeId>) {
         tokio::time::sleep_until(self.ready_at).await;
         let members: BTreeMap<NodeId, EmptyNode> = voters.into_iter().map(|node| (node, EmptyNode {})).collect();
         let _ = self.raft.initialize(members).await;
     }
 
-    /// Writes a command to the log.
+    /// Proposes a command, and waits up to `limit` for the state machine's reply.
     pub async fn write(&self, command: Vec<u8>, limit: Duration) -> Result<Vec<u8>, WriteError> {
         match timeout(limit, self.raft.client_write(Command(command))).await {
             Ok(Ok(response)) => Ok(response.data.0),
@@ -415,33 +423,35 @@ impl Group {
         }
     }
 
-    /// Changes the membership, if the newest one is still that at `expected`.
+    /// Changes the membership, provided that the latest membership entry is still at `expected`.
     pub async fn change_membership(
         &self,
         change: MembershipChange,
         expected: Option<LogPosition>,
         limit: Duration,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), GroupChangeError> {
         let raft = self.raft.clone();
         let precondition = Precondition::LastMembershipLogId { last_membership_log_id: expected.map(log_id) };
-        let changed = Rt::spawn(async move { raft.change_membership_if(members(change), false, [precondition]).await });
-        match timeout(limit, changed).await {
+        let task = SimRuntime::spawn(async move {
+            raft.change_membership_if(to_change_members(change), false, [precondition]).await
+        });
+        match timeout(limit, task).await {
             Ok(Ok(Ok(_))) => Ok(()),
             Ok(Ok(Err(RaftError::APIError(error)))) => Err(match error {
-                ClientWriteError::ForwardToLeader(to) => Refused::NotLeader(to.leader_id),
+                ClientWriteError::ForwardToLeader(to) => GroupChangeError::NotLeader(to.leader_id),
                 ClientWriteError::PreconditionFailed(PreconditionFailed::LastMembershipLogIdMismatch { .. }) => {
-                    Refused::Refused("the membership is another one".to_owned())
+                    GroupChangeError::Rejected("the membership has changed".to_owned())
                 }
-                error => Refused::Refused(error.to_string()),
+                error => GroupChangeError::Rejected(error.to_string()),
             }),
-            Ok(Ok(Err(error))) => Err(Refused::Unknown(error.to_string())),
-            Ok(Err(error)) => Err(Refused::Unknown(error.to_string())),
-            Err(_) => Err(Refused::Unknown(format!("no majority within {limit:?}"))),
+            Ok(Ok(Err(error))) => Err(GroupChangeError::Unknown(error.to_string())),
+            Ok(Err(error)) => Err(GroupChangeError::Unknown(error.to_string())),
+            Err(_) => Err(GroupChangeError::Unknown(format!("no majority within {limit:?}"))),
         }
     }
 }
 
-fn members(change: MembershipChange) -> ChangeMembers<NodeId, EmptyNode> {
+fn to_change_members(change: MembershipChange) -> ChangeMembers<NodeId, EmptyNode> {
     match change {
         MembershipChange::AddLearner(node) => ChangeMembers::AddNodes(BTreeMap::from([(node, EmptyNode {})])),
         MembershipChange::RemoveLearner(node) => ChangeMembers::RemoveNodes(BTreeSet::from([node])),

@@ -1,79 +1,79 @@
-//! Who leads, under which lease, and how the leadership is handed over: the product's lease on the simulation's Raft.
+//! Leader leases and leadership transfer, using the production lease on the simulated Raft group.
 
 use std::time::Duration;
 
-use dnc_consensus::{Brief, Claim, Moment, NodeId};
+use dnc_consensus::{ClockReading, GroupSummary, LeadershipClaim, NodeId};
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft_rt::AsyncRuntime;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Group, Refused, Rt, position};
-use crate::plan::Plant;
+use super::{Group, GroupChangeError, SimRuntime, position};
+use crate::config::PlantedBug;
 
-/// A leader is asked this often whether it leads alone.
-const ASKED: Duration = Duration::from_millis(10);
+const LEASE_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// A moment in a world in which no machine is ever suspended.
-pub(super) fn simulated(now: Instant) -> Moment {
-    Moment { awake: now, always: Some(Duration::ZERO) }
+/// Returns a clock reading for a simulated host, which is never suspended.
+pub(super) fn clock_reading(now: Instant) -> ClockReading {
+    ClockReading { monotonic: now, boottime: Some(Duration::ZERO) }
 }
 
 // === impl Group ===
 
 impl Group {
-    /// Who leads, how far this replica is, and whether it leads alone now.
-    pub fn brief(&self) -> Brief {
-        // For whom time stands still no lease ends.
-        let now = if self.parts.plants(Plant::LeaseNeverEnds) { self.ready_at } else { Instant::now() };
-        self.seen(|metrics| {
+    /// Returns the known leader, the applied position, and whether this replica holds a valid lease.
+    pub fn summary(&self) -> GroupSummary {
+        // The planted bug freezes the clock, so the lease never expires.
+        let now = if self.context.has_bug(PlantedBug::LeaseNeverEnds) { self.ready_at } else { Instant::now() };
+        self.with_metrics(|metrics| {
             let applied = metrics.last_applied.as_ref().map(position);
-            let leads = metrics.state == ServerState::Leader && metrics.running_state.is_ok();
-            let claim = Claim {
+            let is_leader = metrics.state == ServerState::Leader && metrics.running_state.is_ok();
+            let claim = LeadershipClaim {
                 node: metrics.id,
-                leads_in: leads.then_some(metrics.current_term),
+                leader_term: is_leader.then_some(metrics.current_term),
                 applied_term: applied.map(|at| at.term),
                 voters: metrics.membership_config.get_joint_config(),
             };
-            let leased = self.lease.holds(&claim, simulated(now));
-            if leased {
-                self.parts.watch_lease(metrics.id, metrics.current_term);
+            let has_lease = self.lease.is_valid(&claim, clock_reading(now));
+            if has_lease {
+                self.context.observe_lease(metrics.id, metrics.current_term);
             }
-            // Nothing is recovered here.
-            Brief { leader: metrics.current_leader, applied, leased, generation: 0 }
+            // The generation counts recoveries from quorum loss, which are not simulated.
+            GroupSummary { leader: metrics.current_leader, applied, has_lease, generation: 0 }
         })
     }
 
-    /// Asks a replica again and again whether it leads alone, for as long as it runs: it is watched what it says.
-    pub(super) async fn stay_watched(self) {
+    /// Polls the lease for as long as the replica runs, so that the invariant checker sees whenever the replica claims
+    /// it.
+    pub(super) async fn monitor_lease(self) {
         while self.failure().is_none() {
-            self.brief();
-            sleep(ASKED).await;
+            self.summary();
+            sleep(LEASE_POLL_INTERVAL).await;
         }
     }
 
-    /// Hands the leadership over.
-    pub async fn transfer_leader(&self, to: NodeId, limit: Duration) -> Result<(), Refused> {
+    /// Transfers leadership to `to`, and waits up to `limit` until this replica sees it as the leader.
+    pub async fn transfer_leader(&self, to: NodeId, limit: Duration) -> Result<(), GroupChangeError> {
         if !self.is_leader() {
-            return Err(Refused::NotLeader(self.leader()));
+            return Err(GroupChangeError::NotLeader(self.leader()));
         }
-        let unknown = || Refused::Unknown("the leadership was not seen handed over".to_owned());
+        let unknown = || GroupChangeError::Unknown("the leadership transfer was not confirmed".to_owned());
         let group = self.clone();
-        let ordered = Rt::spawn(async move {
-            let bars = !group.parts.plants(Plant::LeaseAcrossHandover);
-            if bars {
-                group.lease.hand_over();
+        let trigger = SimRuntime::spawn(async move {
+            let suspend_lease = !group.context.has_bug(PlantedBug::LeaseAcrossHandover);
+            if suspend_lease {
+                group.lease.start_transfer();
             }
             group.raft.trigger().transfer_leader(to).await?;
             let term = group.raft.with_raft_state(|state| state.vote_ref().leader_id.term).await?;
-            if bars {
-                group.lease.handed_over(term);
+            if suspend_lease {
+                group.lease.finish_transfer(term);
             }
-            Ok::<(), openraft::errors::Fatal<super::Types>>(())
+            Ok::<(), openraft::errors::Fatal<super::TypeConfig>>(())
         });
-        ordered.await.map_err(|_| unknown())?.map_err(|_| unknown())?;
+        trigger.await.map_err(|_| unknown())?.map_err(|_| unknown())?;
         let mut metrics = self.raft.metrics();
-        let seen = async {
+        let wait_for_leader = async {
             while metrics.borrow_watched().current_leader != Some(to) {
                 if metrics.changed().await.is_err() {
                     return Err(unknown());
@@ -81,6 +81,6 @@ impl Group {
             }
             Ok(())
         };
-        timeout(limit, seen).await.unwrap_or_else(|_| Err(unknown()))
+        timeout(limit, wait_for_leader).await.unwrap_or_else(|_| Err(unknown()))
     }
 }

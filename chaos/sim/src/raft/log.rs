@@ -1,4 +1,5 @@
-//! Raft's log and vote on a disk. Acknowledged means synced, by one flusher for all groups of a host.
+//! The Raft log and vote on a simulated disk. Appends and votes are acknowledged only after the host's shared flusher
+//! has synced them.
 
 use std::fmt::Debug;
 use std::io;
@@ -9,31 +10,30 @@ use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{EntryPayload, OptionalSend, RaftLogReader};
 use tokio::sync::oneshot;
 
-use super::group::Parts;
-use super::{Entry, LogId, Types, Vote, membership, position};
-use crate::disk::Write;
-use crate::plan::Plant;
+use super::group::ReplicaContext;
+use super::{Entry, LogId, TypeConfig, Vote, membership, position};
+use crate::config::PlantedBug;
+use crate::disk::DiskWrite;
 
-/// Entries that are read at a time.
-const READ_ENTRIES: usize = 64;
+const MAX_READ_ENTRIES: usize = 64;
 
-/// The log and the vote of one group. All clones are the same log.
+/// A shared handle to one group's log and vote.
 #[derive(Clone)]
 pub struct LogStore {
-    pub(super) parts: Arc<Parts>,
+    pub(super) context: Arc<ReplicaContext>,
 }
 
 // === impl LogStore ===
 
 impl LogStore {
-    fn read(&self, from: u64, to: u64, most: usize) -> Vec<Entry> {
-        self.parts.disk().group(self.parts.id, |content| {
-            content.log.range(from..to.max(from)).take(most).map(|(_, entry)| entry.clone()).collect()
+    fn read(&self, from: u64, to: u64, max_entries: usize) -> Vec<Entry> {
+        self.context.disk().group(self.context.id, |state| {
+            state.log.range(from..to.max(from)).take(max_entries).map(|(_, entry)| entry.clone()).collect()
         })
     }
 }
 
-impl RaftLogReader<Types> for LogStore {
+impl RaftLogReader<TypeConfig> for LogStore {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
@@ -52,21 +52,21 @@ impl RaftLogReader<Types> for LogStore {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
-        Ok(self.read(start, end, READ_ENTRIES))
+        Ok(self.read(start, end, MAX_READ_ENTRIES))
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
-        Ok(self.parts.disk().group(self.parts.id, |content| content.vote))
+        Ok(self.context.disk().group(self.context.id, |state| state.vote))
     }
 }
 
-impl RaftLogStorage<Types> for LogStore {
+impl RaftLogStorage<TypeConfig> for LogStore {
     type LogReader = Self;
 
-    async fn get_log_state(&mut self) -> Result<LogState<Types>, io::Error> {
-        Ok(self.parts.disk().group(self.parts.id, |content| {
-            let last_purged_log_id = content.purged;
-            let last_log_id = content.log.values().next_back().map(|entry| entry.log_id).or(last_purged_log_id);
+    async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, io::Error> {
+        Ok(self.context.disk().group(self.context.id, |state| {
+            let last_purged_log_id = state.purged;
+            let last_log_id = state.log.values().next_back().map(|entry| entry.log_id).or(last_purged_log_id);
             LogState { last_purged_log_id, last_log_id }
         }))
     }
@@ -76,10 +76,10 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
-        let written = self.parts.disk().write(Write::Vote(self.parts.id, *vote));
+        let seq = self.context.disk().write(DiskWrite::Vote(self.context.id, *vote));
         let (tx, rx) = oneshot::channel();
-        self.parts.flusher().submit(
-            written,
+        self.context.flusher().submit(
+            seq,
             Box::new(move || {
                 let _ = tx.send(());
             }),
@@ -88,15 +88,15 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
-        self.parts.disk().write(Write::Committed(self.parts.id, committed));
+        self.context.disk().write(DiskWrite::Committed(self.context.id, committed));
         Ok(())
     }
 
     async fn read_committed(&mut self) -> Result<Option<LogId>, io::Error> {
-        Ok(self.parts.disk().group(self.parts.id, |content| content.committed))
+        Ok(self.context.disk().group(self.context.id, |state| state.committed))
     }
 
-    async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types>) -> Result<(), io::Error>
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> Result<(), io::Error>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
@@ -106,8 +106,8 @@ impl RaftLogStorage<Types> for LogStore {
         for entry in &entries {
             let at = position(&entry.log_id);
             match &entry.payload {
-                // The machine knows of the entry before anybody can.
-                EntryPayload::Normal(command) => self.parts.machine.appended(at, &command.0),
+                // Notify the state machine before anything else can see the entry.
+                EntryPayload::Normal(command) => self.context.machine.appended(at, &command.0),
                 EntryPayload::Membership(new) => memberships.push((at, membership(new))),
                 EntryPayload::Blank => {}
             }
@@ -116,28 +116,28 @@ impl RaftLogStorage<Types> for LogStore {
             callback.io_completed(Ok(()));
             return Ok(());
         };
-        let written = self.parts.disk().write(Write::Append(self.parts.id, entries));
-        self.parts.tail.appended(last, memberships);
-        if self.parts.plants(Plant::AckBeforeSync) {
+        let seq = self.context.disk().write(DiskWrite::Append(self.context.id, entries));
+        self.context.tail.appended(last, memberships);
+        if self.context.has_bug(PlantedBug::AckBeforeSync) {
             callback.io_completed(Ok(()));
-            self.parts.flusher().submit(written, Box::new(|| ()));
+            self.context.flusher().submit(seq, Box::new(|| ()));
         } else {
-            self.parts.flusher().submit(written, Box::new(move || callback.io_completed(Ok(()))));
+            self.context.flusher().submit(seq, Box::new(move || callback.io_completed(Ok(()))));
         }
         Ok(())
     }
 
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {
         let from = last_log_id.as_ref().map_or(0, |last| last.index + 1);
-        self.parts.disk().write(Write::Truncate(self.parts.id, from));
-        self.parts.tail.truncated(last_log_id.as_ref().map(position));
-        self.parts.machine.truncated(last_log_id.map_or(0, |last| last.index));
+        self.context.disk().write(DiskWrite::Truncate(self.context.id, from));
+        self.context.tail.truncated(last_log_id.as_ref().map(position));
+        self.context.machine.truncated(last_log_id.map_or(0, |last| last.index));
         Ok(())
     }
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
-        self.parts.disk().write(Write::Purge(self.parts.id, log_id));
-        self.parts.tail.purged(position(&log_id));
+        self.context.disk().write(DiskWrite::Purge(self.context.id, log_id));
+        self.context.tail.purged(position(&log_id));
         Ok(())
     }
 }

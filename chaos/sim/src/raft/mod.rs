@@ -1,8 +1,8 @@
-//! openraft on the simulation's disks and network, with its random numbers from the seed.
+//! openraft on the simulated disks and network, with seeded randomness.
 //!
-//! What the product does in `dnc_consensus` is done here in few lines, and by the same rules: the machine hears of an
-//! entry before anybody else can, the tail is kept for readers, a restarted replica owes its lease, changes of
-//! membership name the membership that they were decided on.
+//! This is a compact equivalent of `dnc_consensus` that follows the same rules. The state machine is notified of an
+//! entry before anything else can see it, the log tail is published for readers, a restarted replica waits out any
+//! lease that it may have granted, and a membership change is conditional on the membership that it was based on.
 
 mod group;
 mod leadership;
@@ -22,41 +22,41 @@ use openraft::{EmptyNode, OptionalSend, RaftTypeConfig};
 use openraft_rt::deterministic_rng::DeterministicRng;
 use serde::{Deserialize, Serialize};
 
-pub use self::group::{Group, Host, Peers, Refused, WriteError};
+pub use self::group::{Group, GroupChangeError, Host, PeerResolver, WriteError};
 
-/// Tokio in simulated time, with random numbers from a seed.
-pub type Rt = DeterministicRng<runtime::Ordered>;
+/// The Tokio runtime in simulated time, with seeded randomness.
+pub type SimRuntime = DeterministicRng<runtime::OrderedRuntime>;
 
-/// The one type configuration, as in the product but for the runtime.
+/// The openraft type configuration. It differs from production only in the runtime.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Types;
+pub struct TypeConfig;
 
-/// A command as the machine's caller wrote it.
+/// An encoded state machine command.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Command(pub Vec<u8>);
 
-/// What the machine answered.
+/// The state machine's encoded reply to a command.
 #[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Reply(pub Vec<u8>);
 
-/// A log id.
-pub type LogId = LogIdOf<Types>;
-/// An entry.
-pub type Entry = EntryOf<Types>;
-/// A vote.
-pub type Vote = VoteOf<Types>;
-/// A membership and where it is.
-pub type StoredMembership = StoredMembershipOf<Types>;
-/// Where a snapshot is.
-pub type SnapshotMeta = SnapshotMetaOf<Types>;
-/// Keys and values, in order.
-pub type Pairs = Arc<Vec<(Vec<u8>, Vec<u8>)>>;
+/// The term and index of a log entry.
+pub type LogId = LogIdOf<TypeConfig>;
+/// A Raft log entry.
+pub type Entry = EntryOf<TypeConfig>;
+/// A Raft vote.
+pub type Vote = VoteOf<TypeConfig>;
+/// A membership with its log ID.
+pub type StoredMembership = StoredMembershipOf<TypeConfig>;
+/// A snapshot's last log ID and membership.
+pub type SnapshotMeta = SnapshotMetaOf<TypeConfig>;
+/// A snapshot's keys and values, in key order.
+pub type SnapshotPairs = Arc<Vec<(Vec<u8>, Vec<u8>)>>;
 
 type Payload = openraft::EntryPayload<Command, NodeId, EmptyNode>;
-type Snapshot = SnapshotOf<Types, Pairs>;
-type Raft = openraft::Raft<Types, machine::StateMachine>;
+type Snapshot = SnapshotOf<TypeConfig, SnapshotPairs>;
+type Raft = openraft::Raft<TypeConfig, machine::StateMachineAdapter>;
 
-impl RaftTypeConfig for Types {
+impl RaftTypeConfig for TypeConfig {
     type D = Command;
     type R = Reply;
     type NodeId = NodeId;
@@ -66,7 +66,7 @@ impl RaftTypeConfig for Types {
     type Vote = openraft::Vote<Self::LeaderId>;
     type Payload = Payload;
     type Entry = openraft::Entry<<Self::LeaderId as RaftLeaderId>::Committed, Payload>;
-    type AsyncRuntime = Rt;
+    type AsyncRuntime = SimRuntime;
     type Responder<T>
         = ProgressResponder<Self, T>
     where
@@ -78,20 +78,20 @@ impl RaftTypeConfig for Types {
     type ErrorSource = BoxedErrorSource;
 }
 
-/// Our position of a log id.
+/// Converts an openraft log ID to a [`LogPosition`].
 pub fn position(log_id: &LogId) -> LogPosition {
     LogPosition { term: log_id.leader_id.term, index: log_id.index }
 }
 
 fn log_id(at: LogPosition) -> LogId {
-    LogId::new(CommittedLeaderIdOf::<Types>::from(at.term), at.index)
+    LogId::new(CommittedLeaderIdOf::<TypeConfig>::from(at.term), at.index)
 }
 
-fn membership(of: &openraft::Membership<NodeId, EmptyNode>) -> Arc<Membership> {
-    Arc::new(Membership { configs: of.get_joint_config().clone(), learners: of.learner_ids().collect() })
+fn membership(config: &openraft::Membership<NodeId, EmptyNode>) -> Arc<Membership> {
+    Arc::new(Membership { configs: config.get_joint_config().clone(), learners: config.learner_ids().collect() })
 }
 
-macro_rules! shown_by_size {
+macro_rules! impl_fmt_as_size {
     ($($name:ident),*) => {$(
         impl fmt::Debug for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -107,4 +107,4 @@ macro_rules! shown_by_size {
     )*};
 }
 
-shown_by_size!(Command, Reply);
+impl_fmt_as_size!(Command, Reply);

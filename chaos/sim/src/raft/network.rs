@@ -1,4 +1,4 @@
-//! Raft's outgoing messages. Every failure is *unreachable*, as in the product.
+//! Outgoing Raft RPCs. As in production, every failure is reported as `Unreachable`.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -17,92 +17,91 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
-use super::group::Peers;
-use super::{Pairs, Snapshot, Types, Vote};
-use crate::net::Port;
+use super::group::PeerResolver;
+use super::{Snapshot, SnapshotPairs, TypeConfig, Vote};
+use crate::net::Endpoint;
 
-/// A peer that has received a state may take so long to install it.
-const INSTALL: Duration = Duration::from_secs(3);
+const INSTALL_SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Makes the clients of one group.
-pub struct Clients {
-    pub(super) port: Port,
+/// Creates the peer clients of one group.
+pub struct NetworkFactory {
+    pub(super) endpoint: Endpoint,
     pub(super) group: GroupId,
-    pub(super) peers: Peers,
+    pub(super) peers: PeerResolver,
     pub(super) lease: Arc<Lease>,
 }
 
-/// One group's way to one peer.
-pub struct Client {
-    port: Port,
+/// Sends one group's RPCs to one peer.
+pub struct PeerClient {
+    endpoint: Endpoint,
     group: GroupId,
     to: NodeId,
-    peers: Peers,
+    peers: PeerResolver,
     lease: Arc<Lease>,
 }
 
-impl RaftNetworkFactory<Types> for Clients {
-    type Network = Client;
+impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
+    type Network = PeerClient;
 
-    async fn new_client(&mut self, to: NodeId, _node: &EmptyNode) -> Client {
-        let (port, peers, lease) = (self.port.clone(), self.peers.clone(), self.lease.clone());
-        Client { port, group: self.group, to, peers, lease }
+    async fn new_client(&mut self, to: NodeId, _node: &EmptyNode) -> PeerClient {
+        let (endpoint, peers, lease) = (self.endpoint.clone(), self.peers.clone(), self.lease.clone());
+        PeerClient { endpoint, group: self.group, to, peers, lease }
     }
 }
 
-// === impl Client ===
+// === impl PeerClient ===
 
-impl Client {
+impl PeerClient {
     async fn call<M: Serialize, R: DeserializeOwned>(
         &self,
         kind: &str,
         message: &M,
-        limit: Duration,
-    ) -> Result<R, Unreachable<Types>> {
+        timeout: Duration,
+    ) -> Result<R, Unreachable<TypeConfig>> {
         let host = (self.peers)(self.to).ok_or_else(|| Unreachable::from_string("the peer has no address"))?;
         let path = format!("raft/{}/{}/{kind}", self.group, self.to);
-        let answer = self.port.call(&host, &path, codec::encode(message), limit).await;
-        codec::decode(&answer.map_err(Unreachable::from_string)?).map_err(Unreachable::from_string)
+        let response = self.endpoint.call(&host, &path, codec::encode(message), timeout).await;
+        codec::decode(&response.map_err(Unreachable::from_string)?).map_err(Unreachable::from_string)
     }
 }
 
-impl RaftNetworkV2<Types> for Client {
-    type SnapshotData = Pairs;
+impl RaftNetworkV2<TypeConfig> for PeerClient {
+    type SnapshotData = SnapshotPairs;
 
     async fn append_entries(
         &mut self,
-        rpc: AppendEntriesRequest<Types>,
+        rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
-        let sent = Instant::now();
-        let answer = self.call("append", &rpc, option.hard_ttl()).await?;
-        if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
-            self.lease.answered(self.to, rpc.vote.leader_id.term, sent);
+    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+        let sent_at = Instant::now();
+        let response = self.call("append", &rpc, option.hard_ttl()).await?;
+        if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+            self.lease.record_ack(self.to, rpc.vote.leader_id.term, sent_at);
         }
-        Ok(answer)
+        Ok(response)
     }
 
     async fn vote(
         &mut self,
-        rpc: VoteRequest<Types>,
+        rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+    ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         Ok(self.call("vote", &rpc, option.hard_ttl()).await?)
     }
 
     async fn pre_vote(
         &mut self,
-        rpc: VoteRequest<Types>,
+        rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+    ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         Ok(self.call("prevote", &rpc, option.hard_ttl()).await?)
     }
 
     async fn transfer_leader(
         &mut self,
-        req: TransferLeaderRequest<Types>,
+        req: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
+    ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
         Ok(self.call("transfer", &req, option.hard_ttl()).await?)
     }
 
@@ -112,12 +111,12 @@ impl RaftNetworkV2<Types> for Client {
         snapshot: Snapshot,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
-    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+    ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let message = (vote, snapshot.meta, snapshot.snapshot.as_ref().clone());
         tokio::select! {
             biased;
             closed = cancel => Err(closed.into()),
-            sent = self.call("snapshot", &message, INSTALL) => Ok(sent?),
+            result = self.call("snapshot", &message, INSTALL_SNAPSHOT_TIMEOUT) => Ok(result?),
         }
     }
 }

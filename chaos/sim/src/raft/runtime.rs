@@ -1,6 +1,7 @@
-//! Tokio for openraft, but for watches, which wake those who wait in the order in which they came.
+//! openraft's Tokio runtime, with watch channels that wake their waiters in FIFO order.
 //!
-//! Tokio's own wake them in an order that it draws from a random number of the process: nothing here may.
+//! Tokio's own watch channel wakes waiters in an order that depends on unseeded randomness, which would break
+//! determinism.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -11,29 +12,29 @@ use openraft_rt::{AsyncRuntime, OptionalSend, OptionalSync};
 use openraft_rt_tokio::TokioRuntime;
 use tokio::sync::{Notify, watch};
 
-/// The runtime.
+/// Delegates everything except watch channels to Tokio.
 #[derive(Debug)]
-pub struct Ordered(TokioRuntime);
+pub struct OrderedRuntime(TokioRuntime);
 
-/// Its watches.
+/// A watch channel with a deterministic wake order.
 pub struct OrderedWatch;
 
-/// The end that is written.
+/// The sending half of an [`OrderedWatch`].
 pub struct Sender<T> {
-    /// There until it is dropped.
+    /// `None` only during drop.
     inner: Option<watch::Sender<T>>,
     changed: Arc<Notify>,
 }
 
-/// The end that is read.
+/// The receiving half of an [`OrderedWatch`].
 pub struct Receiver<T> {
     inner: watch::Receiver<T>,
     changed: Arc<Notify>,
 }
 
-// === impl Ordered ===
+// === impl OrderedRuntime ===
 
-impl AsyncRuntime for Ordered {
+impl AsyncRuntime for OrderedRuntime {
     type JoinError = <TokioRuntime as AsyncRuntime>::JoinError;
     type JoinHandle<T: OptionalSend + 'static> = <TokioRuntime as AsyncRuntime>::JoinHandle<T>;
     type Sleep = <TokioRuntime as AsyncRuntime>::Sleep;
@@ -79,7 +80,7 @@ impl AsyncRuntime for Ordered {
     }
 
     fn new(threads: usize) -> Self {
-        Ordered(TokioRuntime::new(threads))
+        OrderedRuntime(TokioRuntime::new(threads))
     }
 
     fn block_on<F, T>(&mut self, future: F) -> T
@@ -108,7 +109,7 @@ impl Watch for OrderedWatch {
 
 impl<T> Sender<T> {
     fn inner(&self) -> &watch::Sender<T> {
-        self.inner.as_ref().expect("it is there until it is dropped")
+        self.inner.as_ref().expect("the sender is only taken on drop")
     }
 }
 
@@ -120,7 +121,7 @@ impl<T> Clone for Sender<T> {
 
 impl<T> Drop for Sender<T> {
     fn drop(&mut self) {
-        // First it is gone, then those who wait look.
+        // Drop the sender first, so that woken receivers can see that the channel is closed.
         self.inner = None;
         self.changed.notify_waiters();
     }
@@ -128,9 +129,9 @@ impl<T> Drop for Sender<T> {
 
 impl<T: OptionalSend + OptionalSync> WatchSender<OrderedWatch, T> for Sender<T> {
     fn send(&self, value: T) -> Result<(), SendError<T>> {
-        let sent = self.inner().send(value).map_err(|unsent| SendError(unsent.0));
+        let result = self.inner().send(value).map_err(|error| SendError(error.0));
         self.changed.notify_waiters();
-        sent
+        result
     }
 
     fn send_if_modified<F>(&self, modify: F) -> bool
@@ -164,7 +165,7 @@ impl<T: OptionalSend + OptionalSync> WatchReceiver<OrderedWatch, T> for Receiver
         loop {
             let notified = self.changed.notified();
             tokio::pin!(notified);
-            // From here on no change is missed.
+            // Register before checking, so that no change is missed.
             notified.as_mut().enable();
             if self.inner.has_changed().map_err(|_| RecvError(()))? {
                 self.inner.mark_unchanged();

@@ -8,12 +8,12 @@ use dnc_proto::v1::EvidenceRequest;
 use serde_json::json;
 
 use super::omissions::Omissions;
-use crate::args::{Caller, Output};
-use crate::whole::Whole;
-use crate::{client, explain, output};
+use crate::args::{ClientArgs, Output};
+use crate::atomic_output::AtomicOutput;
+use crate::{connect, output, user_error};
 
 #[derive(clap::Args)]
-pub struct Evidence {
+pub struct EvidenceArgs {
     /// Phone number.
     number: String,
     /// Start date in the time zone, or a time such as 2026-12-21T14:30:00-05:00 (default: the first record).
@@ -32,16 +32,19 @@ pub struct Evidence {
     #[arg(long)]
     strict: bool,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
-impl Evidence {
+impl EvidenceArgs {
     pub async fn run(self) -> Result<()> {
         let digits = PhoneNumber::parse(&self.number).map(PhoneNumber::to_u64).unwrap_or_default();
         let (from, until) = (self.from.unwrap_or_default(), self.until.unwrap_or_default());
         let request = EvidenceRequest { phone_number: self.number, from, until, time_zone: self.time_zone };
-        let evidence =
-            client(&self.caller)?.evidence(request).await.map_err(explain).context("failed to collect the evidence")?;
+        let evidence = connect(&self.client_args)?
+            .evidence(request)
+            .await
+            .map_err(user_error)
+            .context("failed to collect the evidence")?;
         let omissions = Omissions::default();
         evidence.omissions.iter().for_each(|omission| omissions.add(omission.clone()));
         omissions.finish(self.strict)?;
@@ -58,12 +61,12 @@ impl Evidence {
         let [html, proof] =
             ["html", "proof.json"].map(|extension| self.out.join(format!("evidence-{digits}.{extension}")));
         for (path, text) in [(&proof, &evidence.proof), (&html, &evidence.html)] {
-            let mut file = Whole::create(Some(path.clone()))?;
+            let mut file = AtomicOutput::create(Some(path.clone()))?;
             file.write(text.as_bytes())?;
             file.finish()?;
         }
         let (calls, violations, undetermined) = (evidence.calls, evidence.violations, evidence.undetermined);
-        if self.caller.output != Output::Text {
+        if self.client_args.output != Output::Text {
             return output::json(&json!({
                 "html": html.display().to_string(), "proof": proof.display().to_string(), "calls": calls,
                 "violations": violations, "undetermined": undetermined, "omissions": evidence.omissions,

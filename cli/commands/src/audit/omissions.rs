@@ -1,4 +1,4 @@
-//! Why a result from the audit log may lack records.
+//! Collects omissions: the reasons why a result from the audit log may lack records.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
@@ -22,7 +22,7 @@ impl Omissions {
         }
     }
 
-    /// All of them. With `strict`, fails if there are any.
+    /// Returns all omissions. With `strict`, fails if there are any.
     pub fn finish(self, strict: bool) -> Result<BTreeSet<String>> {
         let all = self.0.into_inner().unwrap_or_else(PoisonError::into_inner);
         ensure!(!strict || all.is_empty(), "the result may be incomplete, and --strict is set");
@@ -30,18 +30,18 @@ impl Omissions {
     }
 
     /// Writes an export, whose first message has its omissions. With `strict`, no file is created if there are any.
-    pub async fn receive(
+    pub async fn write_export(
         self,
-        mut pieces: Streaming<ExportAuditResponse>,
+        mut stream: Streaming<ExportAuditResponse>,
         strict: bool,
         create: impl FnOnce() -> Result<ExportWriter>,
-        how: Output,
+        format: Output,
     ) -> Result<()> {
-        let first = pieces.message().await.context("the export is incomplete")?.unwrap_or_default();
+        let first = stream.message().await.context("the export is incomplete")?.unwrap_or_default();
         first.omissions.into_iter().for_each(|omission| self.add(omission));
         self.finish(strict)?;
         let mut file = create()?;
         file.write(&first.chunk)?;
-        file.receive(pieces, |piece| piece.chunk, how).await
+        file.write_stream(stream, |message| message.chunk, format).await
     }
 }

@@ -1,4 +1,4 @@
-//! Records: found, shown, proven, exported.
+//! The `dnc audit` subcommands that read records: `history`, `search`, `prove` and `export`.
 
 use std::path::PathBuf;
 
@@ -8,18 +8,18 @@ use dnc_proto::v1::{AuditFilter, AuditRecord, Evidence, ExportAuditRequest, Prov
 use serde_json::json;
 
 use super::omissions::Omissions;
-use crate::args::{Caller, Output};
-use crate::encryption::Encryption;
-use crate::pages::{PAGE, Pages};
-use crate::whole::Whole;
-use crate::{client, explain, output, plain};
+use crate::args::{ClientArgs, Output};
+use crate::atomic_output::AtomicOutput;
+use crate::encryption::EncryptionArgs;
+use crate::pages::{PAGE_SIZE, PagingArgs};
+use crate::{connect, output, sanitize, user_error};
 
-/// Most records of a history: they are sorted in memory.
-const MAX_HISTORY: usize = 100_000;
+/// Limits the size of a history, because it is sorted in memory.
+const MAX_HISTORY_RECORDS: usize = 100_000;
 
-/// When.
+/// The flags that select a time range.
 #[derive(clap::Args)]
-struct Times {
+struct TimeRangeArgs {
     /// Start date (UTC) or time, such as 2026-12-21 or 2026-12-21T14:30:00-05:00. A shorter range is faster to search.
     #[arg(long, value_name = "TIME")]
     from: Option<String>,
@@ -28,14 +28,14 @@ struct Times {
     until: Option<String>,
 }
 
-/// Which records.
+/// The flags that select records.
 #[derive(clap::Args)]
-struct Filter {
+struct FilterArgs {
     /// Only records for this phone number.
     #[arg(long)]
     number: Option<String>,
     #[command(flatten)]
-    times: Times,
+    time_range: TimeRangeArgs,
     /// Only checks and calls with this call ID.
     #[arg(long, value_name = "ID")]
     call_id: Option<String>,
@@ -51,111 +51,119 @@ struct Filter {
 }
 
 #[derive(clap::Args)]
-pub struct History {
+pub struct HistoryArgs {
     /// Phone number.
     number: String,
     #[command(flatten)]
-    times: Times,
+    time_range: TimeRangeArgs,
     /// Fail if records of the range have expired, were erased, fall into a gap or are not archived yet.
     #[arg(long)]
     strict: bool,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
 #[derive(clap::Args)]
-pub struct Search {
+pub struct SearchArgs {
     #[command(flatten)]
-    filter: Filter,
+    filter: FilterArgs,
     #[command(flatten)]
-    pages: Pages,
+    paging: PagingArgs,
     /// Fail if records of the range have expired, were erased, fall into a gap or are not archived yet.
     #[arg(long)]
     strict: bool,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
 #[derive(clap::Args)]
-pub struct Prove {
+pub struct ProveArgs {
     /// Record ID, such as 12:5, or a phone number to prove its last check.
     record: String,
     /// Output file (default: standard output).
     file: Option<PathBuf>,
     #[command(flatten)]
-    times: Times,
+    time_range: TimeRangeArgs,
     /// Prove a cluster-wide record instead of one of the tenant's.
     #[arg(long)]
     cluster: bool,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
 #[derive(clap::Args)]
-pub struct Export {
+pub struct ExportArgs {
     /// Output file (default: standard output). The file appears under this name only when it is complete.
     file: Option<PathBuf>,
     /// File format (default: parquet if the file name ends in .parquet, otherwise csv).
     #[arg(long, value_parser = ["csv", "parquet"])]
     format: Option<String>,
     #[command(flatten)]
-    filter: Filter,
+    filter: FilterArgs,
     /// Fail if records of the range have expired, were erased, fall into a gap or are not archived yet.
     #[arg(long)]
     strict: bool,
     #[command(flatten)]
-    encryption: Encryption,
+    encryption: EncryptionArgs,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
-/// So many records behind a cursor, or all that are left, and the next cursor. A router ends a page after some seconds.
-async fn find(
+/// Fetches up to `max_records` records after `cursor`, and returns them with the next cursor. This can take several
+/// requests, because a router cuts a page short after a few seconds.
+async fn fetch_records(
     client: &Client,
     filter: &AuditFilter,
-    most: usize,
+    max_records: usize,
     mut cursor: String,
     omissions: &Omissions,
 ) -> Result<(Vec<AuditRecord>, String), Error> {
-    let mut found = Vec::new();
+    let mut records = Vec::new();
     loop {
-        let limit = u32::try_from(most - found.len()).map_or(PAGE, |left| left.min(PAGE));
+        let limit = u32::try_from(max_records - records.len()).map_or(PAGE_SIZE, |remaining| remaining.min(PAGE_SIZE));
         let page = client.search_audit(SearchAuditRequest { filter: Some(filter.clone()), limit, cursor }).await?;
         if page.behind {
             omissions.add("some records are not in the archive yet: see `dnc audit status`".into());
         }
         page.omissions.into_iter().for_each(|omission| omissions.add(omission));
-        found.extend(page.records);
-        if page.cursor.is_empty() || found.len() >= most {
-            return Ok((found, page.cursor));
+        records.extend(page.records);
+        if page.cursor.is_empty() || records.len() >= max_records {
+            return Ok((records, page.cursor));
         }
         cursor = page.cursor;
     }
 }
 
-/// All records that a filter lets through, in the order of time.
-async fn history(client: &Client, filter: &AuditFilter, omissions: &Omissions) -> Result<Vec<AuditRecord>> {
-    let (mut found, more) = find(client, filter, MAX_HISTORY, String::new(), omissions)
+/// Returns all records that match `filter`, oldest first.
+async fn fetch_history(client: &Client, filter: &AuditFilter, omissions: &Omissions) -> Result<Vec<AuditRecord>> {
+    let (mut records, next_cursor) = fetch_records(client, filter, MAX_HISTORY_RECORDS, String::new(), omissions)
         .await
-        .map_err(explain)
+        .map_err(user_error)
         .context("failed to search the audit log")?;
-    if !more.is_empty() {
-        bail!("there are more than {MAX_HISTORY} records; narrow the range with --from and --until");
+    if !next_cursor.is_empty() {
+        bail!("there are more than {MAX_HISTORY_RECORDS} records; narrow the range with --from and --until");
     }
-    found.sort_by(|one, other| one.at.cmp(&other.at));
-    Ok(found)
+    records.sort_by(|a, b| a.at.cmp(&b.at));
+    Ok(records)
 }
 
-pub fn table(records: &[AuditRecord]) -> Result<()> {
+pub fn print_table(records: &[AuditRecord]) -> Result<()> {
     if records.is_empty() {
         return output::line("no records");
     }
     let row = |record: &AuditRecord| {
         let person = record.details.iter().find(|(name, _)| name.ends_with("_by")).map(|(_, person)| person);
-        let by = [record.key.as_str(), person.unwrap_or(&record.checked_by)].join(" ");
-        let cells =
-            [&record.id, &record.at, &record.phone_number, &what(record), by.trim(), &record.call_id, &why(record)];
-        let mut row = cells.map(plain).to_vec();
+        let actor = [record.key.as_str(), person.unwrap_or(&record.checked_by)].join(" ");
+        let cells = [
+            &record.id,
+            &record.at,
+            &record.phone_number,
+            &verdict_or_event(record),
+            actor.trim(),
+            &record.call_id,
+            &format_details(record),
+        ];
+        let mut row = cells.map(sanitize).to_vec();
         row[3] = row[3].replacen(&record.verdict, &output::verdict(&record.verdict), 1);
         row
     };
@@ -165,21 +173,28 @@ pub fn table(records: &[AuditRecord]) -> Result<()> {
     )
 }
 
-/// What a record is of: its verdict, or else its event.
-pub fn what(record: &AuditRecord) -> String {
+/// Returns the record's verdict, or its event if it has no verdict.
+pub fn verdict_or_event(record: &AuditRecord) -> String {
     match record.verdict.as_str() {
         "" => record.event.clone(),
         verdict => format!("{verdict} {}", record.unknown_cause).trim_end().into(),
     }
 }
 
-fn why(record: &AuditRecord) -> String {
+fn format_details(record: &AuditRecord) -> String {
     let details = record.details.iter().map(|(name, value)| format!("{name}={value}"));
-    record.reasons.iter().cloned().chain(record.evidence.iter().map(list)).chain(details).collect::<Vec<_>>().join("; ")
+    record
+        .reasons
+        .iter()
+        .cloned()
+        .chain(record.evidence.iter().map(format_evidence))
+        .chain(details)
+        .collect::<Vec<_>>()
+        .join("; ")
 }
 
-/// A piece of evidence, in short.
-pub fn list(evidence: &Evidence) -> String {
+/// Summarizes one piece of evidence in a few words.
+pub fn format_evidence(evidence: &Evidence) -> String {
     let Evidence { registry, version, list_date, suppression_id, rule_id, lifted, .. } = evidence;
     match () {
         () if !rule_id.is_empty() => format!("rule {rule_id}"),
@@ -192,94 +207,99 @@ pub fn list(evidence: &Evidence) -> String {
     }
 }
 
-// === impl Times, Filter ===
+// === impl TimeRangeArgs, FilterArgs ===
 
-impl Times {
-    fn of(self, phone_number: String) -> AuditFilter {
+impl TimeRangeArgs {
+    fn into_filter(self, phone_number: String) -> AuditFilter {
         let (from, until) = (self.from.unwrap_or_default(), self.until.unwrap_or_default());
         AuditFilter { phone_number, from, until, ..AuditFilter::default() }
     }
 }
 
-impl From<Filter> for AuditFilter {
-    fn from(filter: Filter) -> AuditFilter {
+impl From<FilterArgs> for AuditFilter {
+    fn from(filter: FilterArgs) -> AuditFilter {
         AuditFilter {
             call_id: filter.call_id.unwrap_or_default(),
             verdict: filter.verdict.unwrap_or_default().to_uppercase(),
             kind: filter.kind.unwrap_or_default(),
             cluster: filter.cluster,
-            ..filter.times.of(filter.number.unwrap_or_default())
+            ..filter.time_range.into_filter(filter.number.unwrap_or_default())
         }
     }
 }
 
-// === impl History, Search, Prove, Export ===
+// === impl HistoryArgs, SearchArgs, ProveArgs, ExportArgs ===
 
-impl History {
+impl HistoryArgs {
     pub async fn run(self) -> Result<()> {
         if self.number.is_empty() {
             bail!("the phone number is empty");
         }
         let omissions = Omissions::default();
-        let records = history(&client(&self.caller)?, &self.times.of(self.number), &omissions).await?;
-        let whole = json!({ "records": records, "omissions": omissions.finish(self.strict)? });
-        match self.caller.output {
-            Output::Json | Output::Jsonl => output::list(self.caller.output, &whole, &records),
-            Output::Text => table(&records),
+        let records =
+            fetch_history(&connect(&self.client_args)?, &self.time_range.into_filter(self.number), &omissions).await?;
+        let document = json!({ "records": records, "omissions": omissions.finish(self.strict)? });
+        match self.client_args.output {
+            Output::Json | Output::Jsonl => output::list(self.client_args.output, &document, &records),
+            Output::Text => print_table(&records),
         }
     }
 }
 
-impl Search {
+impl SearchArgs {
     pub async fn run(self) -> Result<()> {
-        let (client, filter, omissions) = (client(&self.caller)?, self.filter.into(), Omissions::default());
-        let ask = async |limit: u32, cursor| find(&client, &filter, limit.max(1) as usize, cursor, &omissions).await;
-        self.pages.show(self.caller.output, "records", ask, table).await?;
+        let (client, filter, omissions) = (connect(&self.client_args)?, self.filter.into(), Omissions::default());
+        let fetch_page =
+            async |limit: u32, cursor| fetch_records(&client, &filter, limit.max(1) as usize, cursor, &omissions).await;
+        self.paging.print(self.client_args.output, "records", fetch_page, print_table).await?;
         omissions.finish(self.strict).map(drop)
     }
 }
 
-impl Prove {
+impl ProveArgs {
     pub async fn run(self) -> Result<()> {
-        let client = client(&self.caller)?;
+        let client = connect(&self.client_args)?;
         let id = if self.record.contains(':') || self.record.is_empty() {
             self.record
         } else {
-            let checks = AuditFilter { kind: "checks".into(), ..self.times.of(self.record) };
-            history(&client, &checks, &Omissions::default())
+            let checks = AuditFilter { kind: "checks".into(), ..self.time_range.into_filter(self.record) };
+            fetch_history(&client, &checks, &Omissions::default())
                 .await?
                 .pop()
                 .context("no check of this number is recorded in that time range")?
                 .id
         };
-        let proved = client.prove_record(ProveRecordRequest { id: id.clone(), cluster: self.cluster }).await;
-        let proved = proved.map_err(explain).context("failed to prove the record")?;
-        for witness in &proved.missing_witnesses {
+        let response = client.prove_record(ProveRecordRequest { id: id.clone(), cluster: self.cluster }).await;
+        let response = response.map_err(user_error).context("failed to prove the record")?;
+        for witness in &response.missing_witnesses {
             output::note(format_args!("witness {witness} has not signed this proof"));
         }
-        let mut out = Whole::create(self.file)?;
-        out.write(proved.proof.as_bytes())?;
+        let mut out = AtomicOutput::create(self.file)?;
+        out.write(response.proof.as_bytes())?;
         let Some(path) = out.finish()? else { return Ok(()) };
-        match self.caller.output {
+        match self.client_args.output {
             Output::Json | Output::Jsonl => output::json(&json!({ "file": path.display().to_string(), "record": id })),
             Output::Text => output::line(format_args!("{}: proof of record {id}", path.display())),
         }
     }
 }
 
-impl Export {
+impl ExportArgs {
     pub async fn run(self) -> Result<()> {
-        let is_parquet =
-            self.file.as_ref().and_then(|file| file.extension()).is_some_and(|end| end.eq_ignore_ascii_case("parquet"));
+        let is_parquet = self
+            .file
+            .as_ref()
+            .and_then(|file| file.extension())
+            .is_some_and(|extension| extension.eq_ignore_ascii_case("parquet"));
         let format = self.format.unwrap_or_else(|| if is_parquet { "parquet" } else { "csv" }.into());
         let request = ExportAuditRequest { filter: Some(self.filter.into()), format };
-        let pieces = client(&self.caller)?
+        let stream = connect(&self.client_args)?
             .export_audit(request)
             .await
-            .map_err(explain)
+            .map_err(user_error)
             .context("failed to export the audit log")?;
         Omissions::default()
-            .receive(pieces, self.strict, || self.encryption.create(self.file), self.caller.output)
+            .write_export(stream, self.strict, || self.encryption.create_writer(self.file), self.client_args.output)
             .await
     }
 }

@@ -1,39 +1,39 @@
-//! Verifies a proof or an archive. With a path, no cluster is asked.
+//! `dnc audit verify`: verifies a proof or an archive. Given a path, it works offline.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail};
-use dnc_audit::Offline;
+use dnc_audit::OfflineOptions;
 use dnc_proof::checkpoint::Checkpoint;
 use dnc_proof::note::{PublicKey, Role};
-use dnc_proof::proof::{Proof, Proven};
+use dnc_proof::proof::{Proof, VerifiedRecord};
 use dnc_proto::v1::AuditVerification;
 use jiff::Timestamp;
 use serde_json::json;
 
-use super::records::{list, table, what};
-use crate::args::{Caller, Output};
+use super::records::{format_evidence, print_table, verdict_or_event};
+use crate::args::{ClientArgs, Output};
 use crate::output::{self, thousands};
-use crate::{client, explain, plain};
+use crate::{connect, sanitize, user_error};
 
-/// Exit code for what does not hold.
-const BROKEN: u8 = 1;
-/// No proof, key or checkpoint is larger.
-const MAX_FILE: u64 = 16 << 20;
+/// The exit code for a proof or archive that fails verification.
+const EXIT_INVALID: u8 = 1;
+/// An upper bound on the size of a proof, key or checkpoint file.
+const MAX_FILE_BYTES: u64 = 16 << 20;
 
 #[derive(clap::Args)]
-pub struct Verify {
+pub struct VerifyArgs {
     /// Proof file, or archive location (a directory or s3://bucket/path). If omitted, a router verifies its own
     /// archive.
     #[arg(requires = "public_key")]
     path: Option<String>,
     /// The log's public key, or a file that contains it. Use your own copy, not one that came with the proof.
-    #[arg(long, value_name = "KEY", value_parser = |text: &str| public_key(text, Role::Log), requires = "path")]
+    #[arg(long, value_name = "KEY", value_parser = |text: &str| parse_public_key(text, Role::Log), requires = "path")]
     public_key: Option<PublicKey>,
     /// Require the signature of this witness: its public key, or a file that contains it.
-    #[arg(long, value_name = "KEY", value_parser = |text: &str| public_key(text, Role::Witness), requires = "path")]
+    #[arg(long, value_name = "KEY", value_parser = |text: &str| parse_public_key(text, Role::Witness), requires = "path")]
     witness: Vec<PublicKey>,
     /// An earlier checkpoint, such as a witness's. The archive must be an extension of it.
     #[arg(long, value_name = "FILE", requires = "path")]
@@ -45,17 +45,19 @@ pub struct Verify {
     #[arg(long, visible_alias = "keys-location", value_name = "LOCATION", requires = "path")]
     keys_place: Option<String>,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
-/// A public key as it is typed, or in a file.
-pub fn public_key(given: &str, role: Role) -> Result<PublicKey, String> {
-    let key: PublicKey = match given.parse() {
+/// Parses `value` as a public key for `role`, or as the path of a file that contains one.
+pub fn parse_public_key(value: &str, role: Role) -> Result<PublicKey, String> {
+    let key: PublicKey = match value.parse() {
         Ok(key) => key,
-        Err(why) if !Path::new(given).exists() => {
-            return Err(format!("neither an existing file nor a public key: {why}"));
+        Err(error) if !Path::new(value).exists() => {
+            return Err(format!("neither an existing file nor a public key: {error}"));
         }
-        Err(_) => text(Path::new(given)).and_then(|text| Ok(text.parse()?)).map_err(|why| format!("{why:#}"))?,
+        Err(_) => {
+            read_text(Path::new(value)).and_then(|text| Ok(text.parse()?)).map_err(|error| format!("{error:#}"))?
+        }
     };
     match (key.role(), role) {
         (Role::Log, Role::Witness) => Err("this is the key of a log, not of a witness".into()),
@@ -64,123 +66,130 @@ pub fn public_key(given: &str, role: Role) -> Result<PublicKey, String> {
     }
 }
 
-/// A small file, [`as_written`].
-fn text(path: &Path) -> Result<String> {
+/// Reads a small text file and applies [`normalize`].
+fn read_text(path: &Path) -> Result<String> {
     let read = || {
         let mut bytes = Vec::new();
-        std::io::Read::read_to_end(&mut std::io::Read::take(std::fs::File::open(path)?, MAX_FILE), &mut bytes)
+        std::io::Read::read_to_end(&mut std::io::Read::take(std::fs::File::open(path)?, MAX_FILE_BYTES), &mut bytes)
             .map(|_| bytes)
     };
     let bytes = read().with_context(|| format!("failed to read {}", path.display()))?;
-    Ok(as_written(&String::from_utf8_lossy(&bytes)))
+    Ok(normalize(&String::from_utf8_lossy(&bytes)))
 }
 
-/// A text as it was before an editor or a mail gave it a byte order mark, other line ends, or white space around its lines.
-fn as_written(text: &str) -> String {
+/// Undoes what an editor or email client may do to a text: add a byte order mark, change line endings, or pad lines
+/// with whitespace.
+fn normalize(text: &str) -> String {
     let text = text.trim_start_matches('\u{feff}').trim().replace("\r\n", "\n");
     text.split(['\n', '\r']).flat_map(|line| [line.trim(), "\n"]).collect()
 }
 
-// === impl Verify ===
+// === impl VerifyArgs ===
 
-impl Verify {
+impl VerifyArgs {
     pub async fn run(self) -> Result<ExitCode> {
-        let (Some(place), Some(key)) = (&self.path, &self.public_key) else {
-            let found =
-                client(&self.caller)?.verify_audit().await.map_err(explain).context("failed to verify the archive")?;
-            return self.show_archive(&found);
+        let (Some(location), Some(key)) = (&self.path, &self.public_key) else {
+            let report = connect(&self.client_args)?
+                .verify_audit()
+                .await
+                .map_err(user_error)
+                .context("failed to verify the archive")?;
+            return self.report_archive(&report);
         };
-        if !place.contains("://") && !Path::new(place).is_dir() {
-            return self.proof(&text(Path::new(place))?, key);
+        if !location.contains("://") && !Path::new(location).is_dir() {
+            return self.verify_proof_file(&read_text(Path::new(location))?, key);
         }
-        let open = |file: &PathBuf| Checkpoint::open(&text(file)?, key).with_context(|| file.display().to_string());
-        let asked = Offline {
-            place,
-            keys_place: self.keys_place.as_deref(),
+        let open =
+            |file: &PathBuf| Checkpoint::open(&read_text(file)?, key).with_context(|| file.display().to_string());
+        let options = OfflineOptions {
+            location,
+            keys_location: self.keys_place.as_deref(),
             key_file: self.open_with.as_deref(),
             key,
             since: self.since.iter().map(open).collect::<Result<_>>()?,
             witnesses: &self.witness,
         };
-        self.show_archive(&dnc_audit::verify_offline(asked).await.context("failed to verify the archive")?)
+        self.report_archive(&dnc_audit::verify_offline(options).await.context("failed to verify the archive")?)
     }
 
-    fn proof(&self, file: &str, key: &PublicKey) -> Result<ExitCode> {
+    fn verify_proof_file(&self, contents: &str, key: &PublicKey) -> Result<ExitCode> {
         if !self.since.is_empty() || self.open_with.is_some() || self.keys_place.is_some() {
             bail!("--since, --open-with and --keys-place apply only to an archive, not to a proof file");
         }
-        let Some(proofs) = Proof::decode_all(file) else {
-            let proof = Proof::decode(file).map_err(|why| why.to_string());
-            return match proof.as_ref().map_err(Clone::clone).and_then(|proof| self.proven(proof, key)) {
-                Ok((proven, witnessed)) => self.show_proven(proven, witnessed).map(|()| ExitCode::SUCCESS),
-                Err(why) => self.broken(&why),
+        let Some(proofs) = Proof::decode_all(contents) else {
+            let proof = Proof::decode(contents).map_err(|error| error.to_string());
+            return match proof.as_ref().map_err(Clone::clone).and_then(|proof| self.verify_proof(proof, key)) {
+                Ok((verified, signatures)) => self.print_verified(verified, signatures).map(|()| ExitCode::SUCCESS),
+                Err(error) => self.report_invalid(&error),
             };
         };
         let (mut records, mut tenants) = (Vec::new(), BTreeSet::new());
-        for (at, proof) in proofs.iter().enumerate() {
-            match self.proven(proof, key) {
-                Ok((Proven { record, context, outcome, place, block, .. }, _)) => {
-                    records.push(dnc_audit::shown(place, block.shelf.kind, &record, context, outcome));
-                    tenants.insert(block.shelf.tenant);
+        for (index, proof) in proofs.iter().enumerate() {
+            match self.verify_proof(proof, key) {
+                Ok((VerifiedRecord { record, context, outcome, position, block, .. }, _)) => {
+                    records.push(dnc_audit::record_to_proto(position, block.partition.kind, &record, context, outcome));
+                    tenants.insert(block.partition.tenant);
                 }
-                Err(why) => return self.broken(&format!("proof {} of {}: {why}", at + 1, proofs.len())),
+                Err(error) => return self.report_invalid(&format!("proof {} of {}: {error}", index + 1, proofs.len())),
             }
         }
         if records.is_empty() {
             bail!("the file has no records, so there is nothing to verify");
         }
-        records.sort_by(|one, other| one.at.cmp(&other.at));
-        if self.caller.output != Output::Text {
+        records.sort_by(|a, b| a.at.cmp(&b.at));
+        if self.client_args.output != Output::Text {
             return output::json(&json!({ "holds": true, "tenants": tenants, "records": records }))
                 .map(|()| ExitCode::SUCCESS);
         }
-        let tenants = plain(&Vec::from_iter(tenants).join(", "));
+        let tenants = sanitize(&Vec::from_iter(tenants).join(", "));
         output::line(format_args!("the proof is valid: {} records of the tenant {tenants}", records.len()))?;
-        table(&records).map(|()| ExitCode::SUCCESS)
+        print_table(&records).map(|()| ExitCode::SUCCESS)
     }
 
-    /// What a proof shows and when each required witness signed it, or why it is not valid.
-    fn proven<'a>(&self, proof: &'a Proof, key: &PublicKey) -> Result<(Proven<'a>, Vec<String>), String> {
-        let (proven, mut witnessed) = (proof.verify(key).map_err(|why| why.to_string())?, Vec::new());
+    /// Verifies a proof. Returns its record, and the name and signing time of each required witness.
+    fn verify_proof<'a>(&self, proof: &'a Proof, key: &PublicKey) -> Result<(VerifiedRecord<'a>, Vec<String>), String> {
+        let (verified, mut signatures) = (proof.verify(key).map_err(|error| error.to_string())?, Vec::new());
         for witness in &self.witness {
-            let time = proven
+            let time = verified
                 .checkpoint
                 .witnessed_by(witness)
                 .ok_or_else(|| format!("witness {} has not signed it", witness.name()))?;
             let time = i64::try_from(time).ok().and_then(|time| Timestamp::from_second(time).ok());
-            witnessed.push(format!("{} at {}", witness.name(), time.unwrap_or_default()));
+            signatures.push(format!("{} at {}", witness.name(), time.unwrap_or_default()));
         }
-        Ok((proven, witnessed))
+        Ok((verified, signatures))
     }
 
-    fn broken(&self, why: &str) -> Result<ExitCode> {
-        match self.caller.output {
-            Output::Json | Output::Jsonl => output::json(&json!({ "holds": false, "why": why })),
-            Output::Text => output::line(format_args!("the proof is NOT valid: {why}")),
+    fn report_invalid(&self, reason: &str) -> Result<ExitCode> {
+        match self.client_args.output {
+            Output::Json | Output::Jsonl => output::json(&json!({ "holds": false, "why": reason })),
+            Output::Text => output::line(format_args!("the proof is NOT valid: {reason}")),
         }?;
-        Ok(ExitCode::from(BROKEN))
+        Ok(ExitCode::from(EXIT_INVALID))
     }
 
-    fn show_proven(&self, proven: Proven<'_>, witnessed: Vec<String>) -> Result<()> {
-        let Proven { record, context, outcome, place, block, logged_at, .. } = proven;
-        let (record, tenant) =
-            (dnc_audit::shown(place, block.shelf.kind, &record, context, outcome), block.shelf.tenant);
-        if self.caller.output != Output::Text {
-            let all = json!({ "holds": true, "tenant": tenant, "record": record, "logged_at": logged_at, "witnessed": witnessed });
-            return output::json(&all);
+    fn print_verified(&self, verified: VerifiedRecord<'_>, signatures: Vec<String>) -> Result<()> {
+        let VerifiedRecord { record, context, outcome, position, block, logged_at, .. } = verified;
+        let (record, tenant) = (
+            dnc_audit::record_to_proto(position, block.partition.kind, &record, context, outcome),
+            block.partition.tenant,
+        );
+        if self.client_args.output != Output::Text {
+            let document = json!({ "holds": true, "tenant": tenant, "record": record, "logged_at": logged_at, "witnessed": signatures });
+            return output::json(&document);
         }
         let mut lines = vec![
             ("record", record.id.clone()),
             ("tenant", tenant),
             ("time", record.at.clone()),
             ("number", record.phone_number.clone()),
-            ("what", what(&record)),
+            ("what", verdict_or_event(&record)),
             ("reasons", record.reasons.join(", ")),
         ];
         for evidence in &record.evidence {
             let file = (!evidence.file_sha256.is_empty())
                 .then(|| format!(", file {} with SHA-256 {}", evidence.file, evidence.file_sha256));
-            lines.push(("evidence", list(evidence) + &file.unwrap_or_default()));
+            lines.push(("evidence", format_evidence(evidence) + &file.unwrap_or_default()));
         }
         lines.extend(record.details.iter().map(|(name, value)| (name.as_str(), value.clone())));
         lines.extend([
@@ -191,22 +200,22 @@ impl Verify {
             ("key", record.key.clone()),
             ("router", record.router.clone()),
             ("logged at", logged_at.to_string()),
-            ("witnessed by", witnessed.join(", ")),
+            ("witnessed by", signatures.join(", ")),
         ]);
         output::line("the proof is valid")?;
         output::fields(
-            lines.into_iter().filter(|(_, value)| !value.is_empty()).map(|(name, value)| (name, plain(&value))),
+            lines.into_iter().filter(|(_, value)| !value.is_empty()).map(|(name, value)| (name, sanitize(&value))),
         )
     }
 
-    fn show_archive(&self, found: &AuditVerification) -> Result<ExitCode> {
-        let code = if found.intact { ExitCode::SUCCESS } else { ExitCode::from(BROKEN) };
-        if self.caller.output != Output::Text {
-            return output::json(found).map(|()| code);
+    fn report_archive(&self, report: &AuditVerification) -> Result<ExitCode> {
+        let code = if report.intact { ExitCode::SUCCESS } else { ExitCode::from(EXIT_INVALID) };
+        if self.client_args.output != Output::Text {
+            return output::json(report).map(|()| code);
         }
-        output::line(if found.intact { "the archive is intact" } else { "the archive is NOT intact" })?;
-        let how = if found.opened { "decrypted" } else { "not decrypted" };
-        let keys = match found.keys_checked || found.opened {
+        output::line(if report.intact { "the archive is intact" } else { "the archive is NOT intact" })?;
+        let decryption = if report.opened { "decrypted" } else { "not decrypted" };
+        let keys = match report.keys_checked || report.opened {
             true => "checked",
             false => {
                 "NOT checked, because none were found; lost keys and incomplete erasures go unnoticed. Pass --keys-place"
@@ -214,19 +223,23 @@ impl Verify {
         };
         let counts = [
             ("keys", keys.to_owned()),
-            ("entries", thousands(found.entries)),
+            ("entries", thousands(report.entries)),
             (
                 "blocks",
-                format!("{}, {how}; {} more have expired", thousands(found.blocks), thousands(found.expired_blocks)),
+                format!(
+                    "{}, {decryption}; {} more have expired",
+                    thousands(report.blocks),
+                    thousands(report.expired_blocks)
+                ),
             ),
             (
                 "records",
-                format!("{}, of which {} are erased", thousands(found.records), thousands(found.erased_records)),
+                format!("{}, of which {} are erased", thousands(report.records), thousands(report.erased_records)),
             ),
         ];
-        let gaps = found.gaps.iter().map(|gap| ("gap", plain(&gap.message)));
-        let faults = crate::advice::notes(&found.diagnostics, &found.faults);
-        output::fields(counts.into_iter().chain(gaps).chain(faults.iter().map(|fault| ("fault", plain(fault)))))?;
+        let gaps = report.gaps.iter().map(|gap| ("gap", sanitize(&gap.message)));
+        let faults = crate::advice::notes(&report.diagnostics, &report.faults);
+        output::fields(counts.into_iter().chain(gaps).chain(faults.iter().map(|fault| ("fault", sanitize(fault)))))?;
         Ok(code)
     }
 }
@@ -239,13 +252,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_checkpoint_that_was_pasted_or_saved_by_an_editor_still_opens() {
-        let key = SigningKey::new("log", Role::Log, &[1; 32]).expect("a name");
+    fn checkpoint_reformatted_by_an_editor_still_verifies() {
+        let key = SigningKey::new("log", Role::Log, &[1; 32]).expect("the key name is valid");
         let checkpoint = Checkpoint::sign(Tree::default(), &key);
         let note = checkpoint.to_string();
-        let others = ["\r\n", "\r", " \n", "\n    "].map(|end| note.replace('\n', end));
-        for saved in others.into_iter().chain([note.trim_end().into(), format!("\u{feff}\n{note}\n")]) {
-            assert_eq!(Checkpoint::open(&as_written(&saved), key.public()).as_ref(), Ok(&checkpoint), "{saved:?}");
+        let variants = ["\r\n", "\r", " \n", "\n    "].map(|line_ending| note.replace('\n', line_ending));
+        for saved in variants.into_iter().chain([note.trim_end().into(), format!("\u{feff}\n{note}\n")]) {
+            assert_eq!(Checkpoint::open(&normalize(&saved), key.public()).as_ref(), Ok(&checkpoint), "{saved:?}");
         }
     }
 }

@@ -6,23 +6,24 @@ use anyhow::{Context, Result};
 use dnc_proto::v1::ConfirmClockRequest;
 use jiff::civil::Date;
 
-use crate::args::{Caller, Output};
-use crate::{client, explain, output};
+use crate::args::{ClientArgs, Output};
+use crate::{connect, output, user_error};
 
 #[derive(clap::Args)]
-pub struct ConfirmClock {
+pub struct ConfirmClockArgs {
     /// Today's date, as YYYY-MM-DD. Take it from a calendar, not from the cluster's machines.
-    #[arg(value_parser = crate::args::date)]
+    #[arg(value_parser = crate::args::parse_date)]
     date: Date,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
-impl ConfirmClock {
+impl ConfirmClockArgs {
     pub async fn run(self) -> Result<ExitCode> {
-        let confirmed = client(&self.caller)?.confirm_clock(ConfirmClockRequest { date: self.date.to_string() }).await;
-        let confirmed = confirmed.map_err(explain).context("failed to confirm the clock")?;
-        match (self.caller.output, confirmed.grace_until.as_str()) {
+        let confirmed =
+            connect(&self.client_args)?.confirm_clock(ConfirmClockRequest { date: self.date.to_string() }).await;
+        let confirmed = confirmed.map_err(user_error).context("failed to confirm the clock")?;
+        match (self.client_args.output, confirmed.grace_until.as_str()) {
             (Output::Text, "") => output::line(format_args!("the clock shows {}, and has not jumped", confirmed.now)),
             (Output::Text, until) => output::line(format_args!(
                 "confirmed {}: opt-outs and audit records expire again after {until}",

@@ -1,5 +1,5 @@
-//! What a maintainer needs to understand a cluster from afar, in one file: how it stands, who runs what, what was done to it. No
-//! opt-out, no rule and no list is in it, and a text that looks like a phone number is left out of all others.
+//! `dnc cluster debug`: writes a support bundle, one file with the cluster's status, software versions and history. It
+//! contains no opt-outs, rules or list contents, and anything that looks like a phone number is redacted.
 
 use std::fs::File;
 use std::io::Write;
@@ -17,120 +17,121 @@ use jiff::Timestamp;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
-use crate::args::Caller;
-use crate::{client, output};
+use crate::args::ClientArgs;
+use crate::{connect, output};
 
-/// Syncs and versions of each registry that are told.
-const RECENT: u32 = 20;
-/// What stands in place of a phone number.
-const HIDDEN: &str = "(number)";
-/// Groups of digits that a phone number is written in, at most.
-const MAX_GROUPS: usize = 8;
+/// The number of recent syncs to include for each registry.
+const MAX_SYNCS: u32 = 20;
+/// The replacement for a phone number.
+const REDACTED: &str = "(number)";
+/// The most digit groups that one phone number can be written in.
+const MAX_DIGIT_GROUPS: usize = 8;
 
 #[derive(clap::Args)]
-pub struct Debug {
+pub struct DebugArgs {
     /// Output file (JSON). It must not exist yet.
     file: PathBuf,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
-/// Writes the file.
-pub async fn run(asked: Debug) -> Result<()> {
-    let shown = asked.file.display();
-    let caller = client(&asked.caller)?;
-    let file = output::open(&asked.file, File::options().write(true).create_new(true).mode(0o600));
-    let mut file = file.with_context(|| format!("failed to create {shown}"))?;
-    let mut found = gathered(&caller).await;
-    hide(&mut found);
-    file.write_all(&serde_json::to_vec_pretty(&found)?).with_context(|| format!("failed to write {shown}"))?;
-    output::line(format_args!("wrote {shown}, without phone numbers; review it before you share it"))
+/// Writes the support bundle.
+pub async fn run(args: DebugArgs) -> Result<()> {
+    let path = args.file.display();
+    let api_client = connect(&args.client_args)?;
+    let file = output::open(&args.file, File::options().write(true).create_new(true).mode(0o600));
+    let mut file = file.with_context(|| format!("failed to create {path}"))?;
+    let mut bundle = collect_bundle(&api_client).await;
+    redact_json(&mut bundle);
+    file.write_all(&serde_json::to_vec_pretty(&bundle)?).with_context(|| format!("failed to write {path}"))?;
+    output::line(format_args!("wrote {path}, without phone numbers; review it before you share it"))
 }
 
-/// All that can be asked; of what is not answered, why.
-async fn gathered(client: &Client) -> Value {
-    let mut parts = Map::new();
-    parts.insert("dnc".into(), json!({ "release": VERSION, "at": Timestamp::now() }));
-    parts.insert("status".into(), part(client.cluster_status().await));
-    parts.insert("upgrade".into(), part(client.upgrade().await));
-    parts.insert("nodes".into(), part(client.list_nodes().await));
-    parts.insert("shards".into(), part(client.list_shards().await));
-    parts.insert("plans".into(), part(client.plan_history().await));
-    parts.insert("recovery".into(), part(client.preview_recovery().await));
-    parts.insert("stats".into(), part(client.stats(StatsRequest::default()).await));
+/// Collects all sections of the bundle. A failed request is recorded as its error.
+async fn collect_bundle(client: &Client) -> Value {
+    let mut sections = Map::new();
+    sections.insert("dnc".into(), json!({ "release": VERSION, "at": Timestamp::now() }));
+    sections.insert("status".into(), section(client.cluster_status().await));
+    sections.insert("upgrade".into(), section(client.upgrade().await));
+    sections.insert("nodes".into(), section(client.list_nodes().await));
+    sections.insert("shards".into(), section(client.list_shards().await));
+    sections.insert("plans".into(), section(client.plan_history().await));
+    sections.insert("recovery".into(), section(client.preview_recovery().await));
+    sections.insert("stats".into(), section(client.stats(StatsRequest::default()).await));
     let registries = client.list_registries().await;
     let names: Vec<String> =
-        registries.iter().flat_map(|found| &found.registries).map(|registry| registry.name.clone()).collect();
-    parts.insert("registries".into(), part(registries));
+        registries.iter().flat_map(|list| &list.registries).map(|registry| registry.name.clone()).collect();
+    sections.insert("registries".into(), section(registries));
     for name in names {
-        let syncs = part(client.list_syncs(&name, RECENT).await);
+        let syncs = section(client.list_syncs(&name, MAX_SYNCS).await);
         let request = ListVersionsRequest { registry: name.clone() };
-        let versions = part(client.list_versions(request).await);
-        parts.insert(format!("registry {name}"), json!({ "syncs": syncs, "versions": versions }));
+        let versions = section(client.list_versions(request).await);
+        sections.insert(format!("registry {name}"), json!({ "syncs": syncs, "versions": versions }));
     }
-    parts.into()
+    sections.into()
 }
 
-fn part<T: Serialize>(answer: Result<T, Error>) -> Value {
-    match answer.map(|answer| serde_json::to_value(&answer)) {
+fn section<T: Serialize>(response: Result<T, Error>) -> Value {
+    match response.map(|response| serde_json::to_value(&response)) {
         Ok(Ok(value)) => value,
-        Ok(Err(why)) => json!({ "error": why.to_string() }),
-        Err(why) => json!({ "error": why.to_string() }),
+        Ok(Err(error)) => json!({ "error": error.to_string() }),
+        Err(error) => json!({ "error": error.to_string() }),
     }
 }
 
-/// Takes phone numbers out of all texts: a name or a message may have one.
-fn hide(value: &mut Value) {
+/// Redacts phone numbers in all strings, because a name or message may contain one.
+fn redact_json(value: &mut Value) {
     match value {
-        Value::String(text) => *text = hidden(text),
-        Value::Array(values) => values.iter_mut().for_each(hide),
-        Value::Object(fields) => fields.values_mut().for_each(hide),
+        Value::String(text) => *text = redact(text),
+        Value::Array(values) => values.iter_mut().for_each(redact_json),
+        Value::Object(fields) => fields.values_mut().for_each(redact_json),
         _ => {}
     }
 }
 
-/// A text without the phone numbers in it. What belongs to a longer word, such as an id, is none; in doubt it is one.
-fn hidden(text: &str) -> String {
-    let groups = digits(text);
+/// Replaces the phone numbers in `text`. Digits inside a longer word, such as an ID, are kept. Ambiguous cases are
+/// redacted.
+fn redact(text: &str) -> String {
+    let groups = digit_groups(text);
     let mut out = String::with_capacity(text.len());
-    let (mut told, mut at) = (0, 0);
-    while at < groups.len() {
-        let longest = groups.len().min(at + MAX_GROUPS);
-        let Some(last) = (at..longest).rev().find(|last| is_number(text, &groups[at..=*last])) else {
-            at += 1;
+    let (mut copied, mut first) = (0, 0);
+    while first < groups.len() {
+        let limit = groups.len().min(first + MAX_DIGIT_GROUPS);
+        let Some(last) = (first..limit).rev().find(|last| is_phone_number(text, &groups[first..=*last])) else {
+            first += 1;
             continue;
         };
-        out.push_str(text[told..groups[at].start].trim_end_matches(['+', '(']));
-        out.push_str(HIDDEN);
-        (told, at) = (groups[last].end, last + 1);
+        out.push_str(text[copied..groups[first].start].trim_end_matches(['+', '(']));
+        out.push_str(REDACTED);
+        (copied, first) = (groups[last].end, last + 1);
     }
-    out + &text[told..]
+    out + &text[copied..]
 }
 
-/// The words of a text that are digits alone.
-fn digits(text: &str) -> Vec<Range<usize>> {
-    let between = |c: char| !c.is_alphanumeric();
+/// Returns the byte ranges of the words that consist only of digits.
+fn digit_groups(text: &str) -> Vec<Range<usize>> {
+    let is_separator = |c: char| !c.is_alphanumeric();
     let mut end = 0;
-    let mut found = Vec::new();
-    for piece in text.split_inclusive(between) {
-        let (start, word) = (end, piece.trim_end_matches(between));
+    let mut groups = Vec::new();
+    for piece in text.split_inclusive(is_separator) {
+        let (start, word) = (end, piece.trim_end_matches(is_separator));
         end += piece.len();
         if !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_digit()) {
-            found.push(start..start + word.len());
+            groups.push(start..start + word.len());
         }
     }
-    found
+    groups
 }
 
-/// Whether these words make a phone number, as it is written here or without what tells its country.
-fn is_number(text: &str, groups: &[Range<usize>]) -> bool {
+/// Whether these digit groups form a phone number. A single group of 10 to 15 digits counts even without a leading `+`.
+fn is_phone_number(text: &str, groups: &[Range<usize>]) -> bool {
     let [first, .., last] = groups else {
-        return groups.iter().any(|only| (10..=15).contains(&only.len()));
+        return groups.iter().any(|group| (10..=15).contains(&group.len()));
     };
-    let plus = text[..first.start].ends_with('+');
-    let open = text[..first.start].ends_with('(');
-    let found = &text[first.start - usize::from(plus || open)..last.end];
-    found.parse::<Ipv4Addr>().is_err() && PhoneNumber::parse(found).is_ok()
+    let has_plus = text[..first.start].ends_with('+');
+    let has_paren = text[..first.start].ends_with('(');
+    let candidate = &text[first.start - usize::from(has_plus || has_paren)..last.end];
+    candidate.parse::<Ipv4Addr>().is_err() && PhoneNumber::parse(candidate).is_ok()
 }
 
 #[cfg(test)]
@@ -138,7 +139,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn phone_numbers_are_taken_out_of_texts_and_nothing_else() {
+    fn redacts_only_phone_numbers() {
         for (text, expected) in [
             ("call 201-555-0100 back", "call (number) back"),
             ("+12015550100", "(number)"),
@@ -153,10 +154,10 @@ mod tests {
             ("201/555/0100", "(number)"),
             ("172.16.205.123:7520", "172.16.205.123:7520"),
         ] {
-            assert_eq!(hidden(text), expected, "{text}");
+            assert_eq!(redact(text), expected, "{text}");
         }
         let mut value = json!({ "a": ["2015550100", 2015550100_u64], "b": { "c": "x" } });
-        hide(&mut value);
+        redact_json(&mut value);
         assert_eq!(value, json!({ "a": ["(number)", 2015550100_u64], "b": { "c": "x" } }));
     }
 }

@@ -1,4 +1,4 @@
-//! `dnc cluster join`: how a node joins, and waiting until it has.
+//! `dnc cluster join`: explains how to add a node, or waits for one to join.
 
 use std::time::Duration;
 
@@ -8,62 +8,61 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::text;
-use crate::args::{Caller, Output};
-use crate::{client, output};
+use crate::args::{ClientArgs, Output};
+use crate::{connect, output};
 
-/// Between two looks.
-const PAUSE: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// What to type where the new node is to run.
-const COMMAND: &str =
+/// The command to run on the new node's machine.
+const NODE_COMMAND: &str =
     "dnc node --data-dir DIR --meta META --advertise HOST:7420 --advertise-raft HOST:7421 --zone ZONE";
 
 /// Arguments of `dnc cluster join`.
 #[derive(clap::Args)]
-pub struct Join {
+pub struct JoinArgs {
     /// Node to wait for: its ID, or the address that routers use to reach it (host:port).
     node: Option<String>,
     /// Maximum time to wait, in seconds.
     #[arg(long, visible_alias = "timeout", value_name = "SECONDS", default_value_t = 300)]
     limit: u64,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
-/// Says how a node joins; waits for it if it is named.
-pub async fn run(asked: Join) -> Result<()> {
-    let Some(wanted) = &asked.node else {
-        return how(asked.caller.output);
+/// Waits for the given node to join. If none is given, prints instructions.
+pub async fn run(args: JoinArgs) -> Result<()> {
+    let Some(target) = &args.node else {
+        return print_instructions(args.client_args.output);
     };
-    if asked.caller.output == Output::Text {
-        output::note(format_args!("waiting for {wanted} to join; on its machine, run: {COMMAND}"));
+    if args.client_args.output == Output::Text {
+        output::note(format_args!("waiting for {target} to join; on its machine, run: {NODE_COMMAND}"));
     }
-    let client = client(&asked.caller)?;
-    let deadline = Instant::now() + text::limit(asked.limit);
+    let client = connect(&args.client_args)?;
+    let deadline = Instant::now() + text::timeout(args.limit);
     loop {
-        // A router that does not answer now is asked again.
-        let nodes = client.list_nodes().await.map(|answer| answer.nodes).unwrap_or_default();
-        let found = nodes.into_iter().find(|node| is_named(node, wanted));
+        // Ignore errors: the next poll retries.
+        let nodes = client.list_nodes().await.map(|response| response.nodes).unwrap_or_default();
+        let found = nodes.into_iter().find(|node| matches_node(node, target));
         if let Some(node) = found.as_ref().filter(|node| node.answers) {
-            return joined(node, asked.caller.output);
+            return print_joined(node, args.client_args.output);
         }
         ensure!(
             Instant::now() < deadline,
             match &found {
                 Some(node) => format!("node {} has joined, but is not responding", node.node),
-                None => format!("{wanted} has not joined; check its log to see whether it can reach the meta voters"),
+                None => format!("{target} has not joined; check its log to see whether it can reach the meta voters"),
             }
         );
-        sleep(PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
-fn how(how: Output) -> Result<()> {
-    if how != Output::Text {
-        return output::json(&json!({ "command": COMMAND }));
+fn print_instructions(format: Output) -> Result<()> {
+    if format != Output::Text {
+        return output::json(&json!({ "command": NODE_COMMAND }));
     }
     output::line("To add a node, start it with its own data directory:\n")?;
-    output::line(format_args!("  {COMMAND}\n"))?;
+    output::line(format_args!("  {NODE_COMMAND}\n"))?;
     output::line("META: the service addresses of the meta voters, the same as --meta on the other nodes.")?;
     output::line("ZONE: the node's failure zone. The replicas of a shard are spread across zones.")?;
     output::line(
@@ -73,8 +72,8 @@ fn how(how: Output) -> Result<()> {
     output::line("To wait for it to join: dnc cluster join HOST:7420")
 }
 
-fn joined(node: &ClusterNode, how: Output) -> Result<()> {
-    match how {
+fn print_joined(node: &ClusterNode, format: Output) -> Result<()> {
+    match format {
         Output::Json | Output::Jsonl => output::json(node),
         Output::Text => output::line(format_args!(
             "node {} at {} has joined, with {} replicas{}",
@@ -86,9 +85,9 @@ fn joined(node: &ClusterNode, how: Output) -> Result<()> {
     }
 }
 
-/// Whether this is the node of this id, or at this address.
-pub fn is_named(node: &ClusterNode, wanted: &str) -> bool {
-    node.address == wanted || wanted.parse() == Ok(node.node)
+/// Whether `target` is the node's ID or address.
+pub fn matches_node(node: &ClusterNode, target: &str) -> bool {
+    node.address == target || target.parse() == Ok(node.node)
 }
 
 #[cfg(test)]
@@ -96,9 +95,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_is_named_by_its_id_or_its_address() {
+    fn node_matches_by_id_or_address() {
         let node = ClusterNode { node: 4, address: "n4:7420".into(), ..ClusterNode::default() };
-        assert!(is_named(&node, "4") && is_named(&node, "n4:7420"));
-        assert!(!is_named(&node, "44") && !is_named(&node, "n4") && !is_named(&node, ""));
+        assert!(matches_node(&node, "4") && matches_node(&node, "n4:7420"));
+        assert!(!matches_node(&node, "44") && !matches_node(&node, "n4") && !matches_node(&node, ""));
     }
 }

@@ -1,9 +1,10 @@
-//! `dnc cluster`: how the cluster stands, which replicas move where, and which nodes come and go.
+//! `dnc cluster`: cluster status, rebalancing and membership. A plan is a set of replica moves.
 //!
-//! [`show`] prints, [`act`] changes, [`wait`] follows a plan until it has ended, [`join`] waits for a
-//! node, [`recover`] is for shards that lost their majority, [`upgrade`] for new releases, [`debug`] for maintainers.
+//! [`show`] has the read-only subcommands, and [`change`] those that modify the cluster. [`wait`] polls a plan until it
+//! finishes, [`join`] waits for a new node, [`recover`] restores shards that lost their quorum, [`upgrade`] tracks a
+//! rolling upgrade, and [`debug`] writes a support bundle.
 
-mod act;
+mod change;
 mod clock;
 mod debug;
 mod join;
@@ -18,44 +19,44 @@ use std::process::ExitCode;
 
 use clap::Subcommand;
 
-use self::wait::Waiting;
-use crate::args::Caller;
+use self::wait::WaitArgs;
+use crate::args::ClientArgs;
 
 /// Arguments of `dnc cluster`.
 #[derive(clap::Args)]
 pub struct ClusterArgs {
     #[command(subcommand)]
-    act: Act,
+    command: ClusterCommand,
 }
 
 #[derive(Subcommand)]
-enum Act {
+enum ClusterCommand {
     /// Show cluster health, any problems, and how to fix them.
     ///
     /// Exit code 0: healthy. 1: unhealthy. 2: the status could not be retrieved.
     Status {
         #[command(flatten)]
-        caller: Caller,
+        client_args: ClientArgs,
     },
     /// List the nodes.
     Nodes {
         #[command(flatten)]
-        caller: Caller,
+        client_args: ClientArgs,
     },
     /// List the shards and their replicas.
     Shards {
         #[command(flatten)]
-        caller: Caller,
+        client_args: ClientArgs,
     },
     /// Show how to add a node, or wait for a given node to join.
-    Join(join::Join),
+    Join(join::JoinArgs),
     /// Move all replicas and leaderships off a node, and assign it no new ones. Fails immediately if the replicas have
     /// nowhere to go.
     Drain {
         /// Node ID, or the address that routers use to reach the node (host:port).
         node: String,
         #[command(flatten)]
-        start: Start,
+        args: StartPlanArgs,
     },
     /// Permanently remove nodes, one at a time: drain each if needed, then retire it. Node IDs are never reused.
     ///
@@ -66,14 +67,14 @@ enum Act {
         #[arg(required = true)]
         nodes: Vec<String>,
         #[command(flatten)]
-        start: Start,
+        args: StartPlanArgs,
     },
     /// Return a drained node to service. It receives replicas at the next rebalance.
     Recommission {
         /// Node ID.
         node: u64,
         #[command(flatten)]
-        caller: Caller,
+        client_args: ClientArgs,
     },
     /// Rebuild a lost node's replicas on another node. With --wait, also retire the lost node when the rebuild
     /// finishes.
@@ -83,14 +84,14 @@ enum Act {
         /// ID of the node that receives the replicas (default: any suitable node).
         new: Option<u64>,
         #[command(flatten)]
-        start: Start,
+        args: StartPlanArgs,
     },
     /// Replace a meta voter whose data is lost or corrupt. Start it with an empty data directory first.
     ReplaceVoter {
         /// Voter ID.
         voter: u64,
         #[command(flatten)]
-        caller: Caller,
+        client_args: ClientArgs,
     },
     /// Add meta voters.
     ///
@@ -101,7 +102,7 @@ enum Act {
         #[arg(required = true, value_name = "VOTER")]
         voters: Vec<u64>,
         #[command(flatten)]
-        caller: Caller,
+        client_args: ClientArgs,
     },
     /// Remove meta voters, which then exit automatically. Fails if the remaining voters would have no quorum.
     RemoveVoter {
@@ -109,48 +110,48 @@ enum Act {
         #[arg(required = true, value_name = "VOTER")]
         voters: Vec<u64>,
         #[command(flatten)]
-        caller: Caller,
+        client_args: ClientArgs,
     },
     /// Preview the recovery of shards that permanently lost their quorum. With --unsafe, resume them from the surviving
     /// replicas.
     ///
     /// Recovery loses any acknowledged writes that only the lost replicas had. You must confirm the affected shards and
     /// nodes by name.
-    Recover(recover::Recover),
+    Recover(recover::RecoverArgs),
     /// Preview a rebalance: the replica moves, their size and duration, and their effect on nodes, zones and quorums.
     /// Changes nothing.
-    Plan(Plan),
+    Plan(PreviewArgs),
     /// Rebalance the cluster: start the replica moves that `dnc cluster plan` shows.
     #[command(visible_alias = "rebalance")]
     Apply {
         #[command(flatten)]
-        start: Start,
+        args: StartPlanArgs,
     },
     /// Cancel the running plan. Moves in progress are finished or rolled back, and no new ones start.
     Cancel {
         /// Plan ID (default: the running plan).
         plan: Option<String>,
         #[command(flatten)]
-        waiting: Waiting,
+        wait_args: WaitArgs,
         #[command(flatten)]
-        caller: Caller,
+        client_args: ClientArgs,
     },
     /// Show the running plan, past plans, and recoveries of shards that lost their quorum.
     History {
         #[command(flatten)]
-        waiting: Waiting,
+        wait_args: WaitArgs,
         #[command(flatten)]
-        caller: Caller,
+        client_args: ClientArgs,
     },
     /// Show which release each voter, node and router runs, and the remaining upgrade steps.
-    Upgrade(upgrade::Upgrade),
+    Upgrade(upgrade::UpgradeArgs),
     /// Confirm the cluster's clock after a jump, or after a downtime of more than 1 day.
     ///
     /// Until 7 days after that, no opt-out expires and no audit record is deleted.
-    ConfirmClock(clock::ConfirmClock),
+    ConfirmClock(clock::ConfirmClockArgs),
     /// Write a support bundle: one file of diagnostics, without phone numbers.
     #[command(visible_alias = "support-bundle")]
-    Debug(debug::Debug),
+    Debug(debug::DebugArgs),
     /// Explain the state of a shard, a node or a phone number's shard, and suggest what to do.
     #[command(visible_alias = "explain")]
     Why {
@@ -158,28 +159,28 @@ enum Act {
         #[arg(num_args = 1..=2, required = true, value_name = "NUMBER|shard N|node N")]
         what: Vec<String>,
         #[command(flatten)]
-        caller: Caller,
+        client_args: ClientArgs,
     },
 }
 
-/// How a plan is carried out.
+/// The flags of the subcommands that start a plan.
 #[derive(clap::Args)]
-struct Start {
+struct StartPlanArgs {
     /// Transfer limit for each sending node, in bytes per second, such as 20MB. The minimum is 512KiB (default:
     /// unlimited).
-    #[arg(long, value_name = "BYTES", value_parser = text::rate, default_value = "0", hide_default_value = true)]
+    #[arg(long, value_name = "BYTES", value_parser = text::parse_rate, default_value = "0", hide_default_value = true)]
     throttle: u64,
     /// Idempotency key (a UUID) that makes a retry safe (default: generated).
     #[arg(long, value_name = "UUID", default_value = "")]
     request_id: String,
     #[command(flatten)]
-    waiting: Waiting,
+    wait_args: WaitArgs,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
 #[derive(clap::Args)]
-struct Plan {
+struct PreviewArgs {
     /// Preview draining this node. Can be repeated.
     #[arg(long, value_name = "NODE", conflicts_with = "replace")]
     drain: Vec<u64>,
@@ -191,36 +192,38 @@ struct Plan {
     with: Option<u64>,
     /// Estimate the duration with this transfer limit for each sending node, in bytes per second, such as 20MB. The
     /// minimum is 512KiB.
-    #[arg(long, value_name = "BYTES", value_parser = text::rate, default_value = "0", hide_default_value = true)]
+    #[arg(long, value_name = "BYTES", value_parser = text::parse_rate, default_value = "0", hide_default_value = true)]
     throttle: u64,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
-/// Does what was asked.
-pub fn run(asked: ClusterArgs) -> crate::Run {
+/// Runs the subcommand.
+pub fn run(args: ClusterArgs) -> crate::CommandFuture {
     Box::pin(async move {
-        match asked.act {
-            Act::Status { caller } => return show::status(&caller).await,
-            Act::Nodes { caller } => show::nodes(&caller).await?,
-            Act::Shards { caller } => show::shards(&caller).await?,
-            Act::Join(asked) => join::run(asked).await?,
-            Act::Drain { node, start } => return act::drain(&node, start).await,
-            Act::Decommission { nodes, start } => return act::decommission(&nodes, start).await,
-            Act::Recommission { node, caller } => act::recommission(node, &caller).await?,
-            Act::Replace { old, new, start } => return act::replace(old, new, start).await,
-            Act::ReplaceVoter { voter, caller } => act::replace_voter(voter, &caller).await?,
-            Act::AddVoter { voters, caller } => act::add_voters(&voters, &caller).await?,
-            Act::RemoveVoter { voters, caller } => act::remove_voters(&voters, &caller).await?,
-            Act::Recover(asked) => recover::run(asked).await?,
-            Act::Plan(asked) => show::plan(asked).await?,
-            Act::Apply { start } => return act::apply(start).await,
-            Act::Cancel { plan, waiting, caller } => act::cancel(plan.as_deref(), &waiting, &caller).await?,
-            Act::History { waiting, caller } => return show::history(&waiting, &caller).await,
-            Act::ConfirmClock(asked) => return asked.run().await,
-            Act::Upgrade(asked) => upgrade::run(asked).await?,
-            Act::Debug(asked) => debug::run(asked).await?,
-            Act::Why { what, caller } => show::why(&what, &caller).await?,
+        match args.command {
+            ClusterCommand::Status { client_args } => return show::status(&client_args).await,
+            ClusterCommand::Nodes { client_args } => show::nodes(&client_args).await?,
+            ClusterCommand::Shards { client_args } => show::shards(&client_args).await?,
+            ClusterCommand::Join(args) => join::run(args).await?,
+            ClusterCommand::Drain { node, args } => return change::drain(&node, args).await,
+            ClusterCommand::Decommission { nodes, args } => return change::decommission(&nodes, args).await,
+            ClusterCommand::Recommission { node, client_args } => change::recommission(node, &client_args).await?,
+            ClusterCommand::Replace { old, new, args } => return change::replace(old, new, args).await,
+            ClusterCommand::ReplaceVoter { voter, client_args } => change::replace_voter(voter, &client_args).await?,
+            ClusterCommand::AddVoter { voters, client_args } => change::add_voters(&voters, &client_args).await?,
+            ClusterCommand::RemoveVoter { voters, client_args } => change::remove_voters(&voters, &client_args).await?,
+            ClusterCommand::Recover(args) => recover::run(args).await?,
+            ClusterCommand::Plan(args) => show::plan(args).await?,
+            ClusterCommand::Apply { args } => return change::apply(args).await,
+            ClusterCommand::Cancel { plan, wait_args, client_args } => {
+                change::cancel(plan.as_deref(), &wait_args, &client_args).await?
+            }
+            ClusterCommand::History { wait_args, client_args } => return show::history(&wait_args, &client_args).await,
+            ClusterCommand::ConfirmClock(args) => return args.run().await,
+            ClusterCommand::Upgrade(args) => upgrade::run(args).await?,
+            ClusterCommand::Debug(args) => debug::run(args).await?,
+            ClusterCommand::Why { what: subject, client_args } => show::explain_state(&subject, &client_args).await?,
         }
         Ok(ExitCode::SUCCESS)
     })

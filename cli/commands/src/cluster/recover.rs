@@ -1,5 +1,7 @@
-//! `dnc cluster recover`: shards that lost their majority for good. It says what is left and what would be lost; having it
-//! done takes `--unsafe`, and the names of what is given up.
+//! `dnc cluster recover`: recovers shards that permanently lost their quorum.
+//!
+//! By default, it only shows the surviving replicas and what would be lost. Running the recovery requires `--unsafe`
+//! and the names of the affected shards and nodes.
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, IsTerminal};
@@ -7,16 +9,16 @@ use std::io::{BufRead, IsTerminal};
 use anyhow::{Context, Result, bail};
 use dnc_proto::v1::{RecoverShardsRequest, Recovery, RecoveryPreview};
 
-use crate::args::{Caller, Output};
+use crate::args::{ClientArgs, Output};
 use crate::output::{self, thousands};
-use crate::{client, explain, plain};
+use crate::{connect, sanitize, user_error};
 
-/// Most shards that a range of names can stand for.
-const SHARDS_MAX: u32 = 4_096;
+/// Limits shard IDs, and so the size of a range such as `shard-7..9`.
+const MAX_SHARDS: u32 = 4_096;
 
 /// Arguments of `dnc cluster recover`.
 #[derive(clap::Args)]
-pub struct Recover {
+pub struct RecoverArgs {
     /// Run the recovery. Acknowledged writes that only the lost replicas had are lost.
     #[arg(long = "unsafe", conflicts_with = "dry_run")]
     break_promises: bool,
@@ -39,26 +41,26 @@ pub struct Recover {
     #[arg(long, value_name = "UUID", default_value = "")]
     request_id: String,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
-/// What somebody gives up.
+/// The shards that may lose writes and the nodes to abandon, as confirmed by the operator.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct GivenUp {
+struct Confirmation {
     shards: BTreeSet<u32>,
     nodes: BTreeSet<u64>,
 }
 
-/// Says what is left, and has it done if that is wanted and confirmed.
-pub async fn run(asked: Recover) -> Result<()> {
-    let client = client(&asked.caller)?;
-    let preview = client.preview_recovery().await.map_err(explain).context("failed to preview the recovery")?;
-    let told = asked.caller.output;
-    if !asked.break_promises {
-        return match told {
+/// Previews the recovery, or runs it if `--unsafe` is set and the operator confirms.
+pub async fn run(args: RecoverArgs) -> Result<()> {
+    let client = connect(&args.client_args)?;
+    let preview = client.preview_recovery().await.map_err(user_error).context("failed to preview the recovery")?;
+    let format = args.client_args.output;
+    if !args.break_promises {
+        return match format {
             Output::Json | Output::Jsonl => output::json(&preview),
             Output::Text => {
-                show(&preview)?;
+                print_preview(&preview)?;
                 if preview.confirm.is_empty() {
                     return Ok(());
                 }
@@ -70,19 +72,19 @@ pub async fn run(asked: Recover) -> Result<()> {
             }
         };
     }
-    let confirm = match asked.confirm {
+    let confirm = match args.confirm {
         Some(names) => names,
-        None => ask(&preview)?,
+        None => prompt(&preview)?,
     };
-    let GivenUp { shards, nodes } = parse(&confirm).context("invalid --confirm")?;
-    let (shards, gone) = (shards.into_iter().collect(), nodes.into_iter().collect());
-    // Repeated with the id of one that was done, it is told again: so it is asked even if nothing is left to do.
-    let request = RecoverShardsRequest { shards, gone, why: asked.why, request_id: asked.request_id };
-    let done = client.recover_shards(request).await.map_err(explain).context("failed to recover the shards")?;
-    match told {
-        Output::Json | Output::Jsonl => output::json(&done),
+    let Confirmation { shards, nodes } = parse_names(&confirm).context("invalid --confirm")?;
+    let (shards, lost_nodes) = (shards.into_iter().collect(), nodes.into_iter().collect());
+    // Send the request even if nothing needs recovery: a retry with the ID of a completed recovery returns its result.
+    let request = RecoverShardsRequest { shards, gone: lost_nodes, why: args.why, request_id: args.request_id };
+    let recovery = client.recover_shards(request).await.map_err(user_error).context("failed to recover the shards")?;
+    match format {
+        Output::Json | Output::Jsonl => output::json(&recovery),
         Output::Text => {
-            output::line(in_words(&done))?;
+            output::line(format_recovery(&recovery))?;
             output::line(
                 "the shards resume from the surviving replicas, and the other replicas are rebuilt on \
                  available nodes (see `dnc cluster status`); re-import opt-outs from your dialers' records",
@@ -91,26 +93,26 @@ pub async fn run(asked: Recover) -> Result<()> {
     }
 }
 
-/// Shows what is left, and asks for the names of what is given up.
-fn ask(preview: &RecoveryPreview) -> Result<String> {
+/// Prints the preview, and prompts for the names of the affected shards and nodes.
+fn prompt(preview: &RecoveryPreview) -> Result<String> {
     if preview.confirm.is_empty() {
-        show(preview)?;
+        print_preview(preview)?;
         bail!("nothing can be recovered now");
     }
     if !std::io::stdin().is_terminal() {
         bail!("confirm the affected shards and nodes by name: --confirm {}", preview.confirm);
     }
-    show(preview)?;
+    print_preview(preview)?;
     output::line(format_args!("\nto accept the loss and recover, type these names ({}):", preview.confirm))?;
-    let mut answer = String::new();
-    std::io::stdin().lock().read_line(&mut answer).context("failed to read the confirmation")?;
-    if parse(&answer).ok() != parse(&preview.confirm).ok() {
+    let mut input = String::new();
+    std::io::stdin().lock().read_line(&mut input).context("failed to read the confirmation")?;
+    if parse_names(&input).ok() != parse_names(&preview.confirm).ok() {
         bail!("the names do not match; nothing was changed");
     }
-    Ok(answer)
+    Ok(input)
 }
 
-fn show(preview: &RecoveryPreview) -> Result<()> {
+fn print_preview(preview: &RecoveryPreview) -> Result<()> {
     if preview.shards.is_empty() && preview.refused.is_empty() {
         return output::line(
             "every shard has a quorum: nothing to recover; to replace a node that lost its data, run `dnc \
@@ -119,14 +121,14 @@ fn show(preview: &RecoveryPreview) -> Result<()> {
     }
     let rows = preview.shards.iter().flat_map(|shard| {
         shard.replicas.iter().map(move |replica| {
-            let at = |known: String| if replica.state == "gone" { "-".to_owned() } else { known };
+            let dash_if_lost = |value: String| if replica.state == "gone" { "-".to_owned() } else { value };
             vec![
                 shard.shard.to_string(),
                 replica.node.to_string(),
                 replica.state.clone(),
-                at(replica.term.to_string()),
-                at(replica.index.to_string()),
-                at(replica.applied.to_string()),
+                dash_if_lost(replica.term.to_string()),
+                dash_if_lost(replica.index.to_string()),
+                dash_if_lost(replica.applied.to_string()),
                 if replica.state == "survivor" { thousands(shard.suppressions) } else { "-".into() },
             ]
         })
@@ -138,13 +140,13 @@ fn show(preview: &RecoveryPreview) -> Result<()> {
     for node in &preview.gone {
         let others = match node.other_replicas {
             0 => String::new(),
-            some => format!("; its {some} replicas of other shards will be rebuilt elsewhere"),
+            count => format!("; its {count} replicas of other shards will be rebuilt elsewhere"),
         };
-        let error = plain(&node.error);
+        let error = sanitize(&node.error);
         output::line(format_args!(
             "to be abandoned permanently: node {} at {} ({error}){others}",
             node.node,
-            plain(&node.address)
+            sanitize(&node.address)
         ))?;
     }
     for shard in &preview.refused {
@@ -154,8 +156,8 @@ fn show(preview: &RecoveryPreview) -> Result<()> {
     preview.warnings.iter().try_for_each(|warning| output::line(format_args!("! {warning}")))
 }
 
-/// A recovery that was done, in one line.
-pub fn in_words(recovery: &Recovery) -> String {
+/// Summarizes a completed recovery in one line.
+pub fn format_recovery(recovery: &Recovery) -> String {
     let shards: Vec<String> =
         recovery.shards.iter().map(|shard| format!("{} from node {}", shard.shard, shard.survivor)).collect();
     format!(
@@ -163,26 +165,27 @@ pub fn in_words(recovery: &Recovery) -> String {
         recovery.at,
         shards.join(", "),
         recovery.gone,
-        plain(&recovery.why),
+        sanitize(&recovery.why),
         recovery.recovery_id
     )
 }
 
-/// Shards and nodes by name: "shard-3,shard-7..9,node-2".
-fn parse(names: &str) -> Result<GivenUp> {
-    let mut given = GivenUp::default();
+/// Parses shard and node names, such as `shard-3,shard-7..9,node-2`.
+fn parse_names(names: &str) -> Result<Confirmation> {
+    let mut confirmation = Confirmation::default();
     for name in names.split(',').map(str::trim).filter(|name| !name.is_empty()) {
-        let strange = || format!("{name} is not a shard or node name; use names such as shard-3, shard-7..9 or node-2");
+        let invalid_name =
+            || format!("{name} is not a shard or node name; use names such as shard-3, shard-7..9 or node-2");
         if let Some(node) = name.strip_prefix("node-") {
-            given.nodes.insert(node.parse().with_context(strange)?);
+            confirmation.nodes.insert(node.parse().with_context(invalid_name)?);
             continue;
         }
-        let id = |text: &str| text.parse::<u32>().ok().filter(|id| *id < SHARDS_MAX).with_context(strange);
-        let range = name.strip_prefix("shard-").with_context(strange)?;
+        let id = |text: &str| text.parse::<u32>().ok().filter(|id| *id < MAX_SHARDS).with_context(invalid_name);
+        let range = name.strip_prefix("shard-").with_context(invalid_name)?;
         let (first, last) = range.split_once("..").unwrap_or((range, range));
-        given.shards.extend(id(first)?..=id(last)?);
+        confirmation.shards.extend(id(first)?..=id(last)?);
     }
-    Ok(given)
+    Ok(confirmation)
 }
 
 #[cfg(test)]
@@ -190,16 +193,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shards_are_named_one_by_one_or_by_runs_and_nodes_one_by_one() {
-        let given = |shards: &[u32], nodes: &[u64]| GivenUp {
+    fn parses_shard_ranges_but_not_node_ranges() {
+        let confirmation = |shards: &[u32], nodes: &[u64]| Confirmation {
             shards: shards.iter().copied().collect(),
             nodes: nodes.iter().copied().collect(),
         };
-        assert_eq!(parse("shard-3,shard-7..9,node-2").expect("names"), given(&[3, 7, 8, 9], &[2]));
-        assert_eq!(parse(" shard-0, node-12,node-4 \n").expect("names"), given(&[0], &[4, 12]));
-        assert_eq!(parse("").expect("no names"), GivenUp::default());
+        assert_eq!(
+            parse_names("shard-3,shard-7..9,node-2").expect("the names are valid"),
+            confirmation(&[3, 7, 8, 9], &[2])
+        );
+        assert_eq!(
+            parse_names(" shard-0, node-12,node-4 \n").expect("the names are valid"),
+            confirmation(&[0], &[4, 12])
+        );
+        assert_eq!(parse_names("").expect("an empty list is valid"), Confirmation::default());
         for bad in ["3", "shard-", "shard-x", "shard-1..", "shard-0..4294967295", "node-", "node-1..2", "yes"] {
-            assert!(parse(bad).is_err(), "{bad}");
+            assert!(parse_names(bad).is_err(), "{bad}");
         }
     }
 }

@@ -1,13 +1,13 @@
-//! `dnc cluster upgrade`: what each process runs, and what is left to do.
+//! `dnc cluster upgrade`: shows the release of each process and the remaining upgrade steps.
 
 use anyhow::{Context, Result};
 use dnc_proto::v1::{ClusterMember, ClusterUpgrade};
 
-use crate::args::{Caller, Output};
-use crate::{client, explain, output, plain};
+use crate::args::{ClientArgs, Output};
+use crate::{connect, output, sanitize, user_error};
 
 #[derive(clap::Args)]
-pub struct Upgrade {
+pub struct UpgradeArgs {
     /// Keep the cluster at its current feature level, so that you can roll back to the previous release.
     #[arg(long, conflicts_with = "let_go")]
     hold: bool,
@@ -16,26 +16,26 @@ pub struct Upgrade {
     #[arg(long, visible_alias = "finalize")]
     let_go: bool,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
-/// Shows it, once the level is held or let go.
-pub async fn run(asked: Upgrade) -> Result<()> {
-    let client = client(&asked.caller)?;
-    let upgrade = match asked.hold || asked.let_go {
+/// Holds the feature level or finalizes the upgrade if requested, then prints the upgrade status.
+pub async fn run(args: UpgradeArgs) -> Result<()> {
+    let client = connect(&args.client_args)?;
+    let upgrade = match args.hold || args.let_go {
         true => {
-            client.hold_level(asked.hold).await.map_err(explain).context("failed to hold or finalize the upgrade")?
+            client.hold_level(args.hold).await.map_err(user_error).context("failed to hold or finalize the upgrade")?
         }
-        false => client.upgrade().await.map_err(explain).context("failed to get the upgrade status")?,
+        false => client.upgrade().await.map_err(user_error).context("failed to get the upgrade status")?,
     };
-    match asked.caller.output {
+    match args.client_args.output {
         Output::Json | Output::Jsonl => output::json(&upgrade),
-        Output::Text => screen(&upgrade),
+        Output::Text => print_status(&upgrade),
     }
 }
 
-fn screen(upgrade: &ClusterUpgrade) -> Result<()> {
-    member_table(&upgrade.members)?;
+fn print_status(upgrade: &ClusterUpgrade) -> Result<()> {
+    print_members(&upgrade.members)?;
     let held = if upgrade.held_at.is_some() { " (held; finalize with `dnc cluster upgrade --finalize`)" } else { "" };
     output::line(format_args!("\nthe cluster is at feature level {}{held}", upgrade.level))?;
     if upgrade.left.is_empty() {
@@ -45,15 +45,19 @@ fn screen(upgrade: &ClusterUpgrade) -> Result<()> {
         "remaining steps, in order (one process at a time; after each, wait until `dnc cluster \
          status` is healthy):",
     )?;
-    upgrade.left.iter().zip(1..).try_for_each(|(step, at)| output::line(format_args!("  {at}. {}", plain(step))))
+    upgrade
+        .left
+        .iter()
+        .zip(1..)
+        .try_for_each(|(step, number)| output::line(format_args!("  {number}. {}", sanitize(step))))
 }
 
-/// What each process runs.
-pub fn member_table(members: &[ClusterMember]) -> Result<()> {
+/// Prints the release and feature level of each process.
+pub fn print_members(members: &[ClusterMember]) -> Result<()> {
     let row = |member: &ClusterMember| {
-        let version = if member.version.is_empty() { "unknown".into() } else { plain(&member.version) };
+        let version = if member.version.is_empty() { "unknown".into() } else { sanitize(&member.version) };
         let id = member.id.map_or_else(|| "-".into(), |id| id.to_string());
-        vec![member.role.clone(), id, plain(&member.address), version, member.level.to_string()]
+        vec![member.role.clone(), id, sanitize(&member.address), version, member.level.to_string()]
     };
     let rows: Vec<_> = members.iter().map(row).collect();
     output::table(&["ROLE", "ID", "ADDRESS", "RELEASE", "FEATURE LEVEL"], &rows)

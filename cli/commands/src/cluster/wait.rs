@@ -1,4 +1,4 @@
-//! Following a plan until it has ended, with a bar on stderr while that is a terminal.
+//! Waits for a plan (a set of replica moves) to finish, with a progress bar on stderr if that is a terminal.
 
 use std::time::Duration;
 
@@ -10,12 +10,11 @@ use tokio::time::{Instant, sleep};
 
 use super::text;
 
-/// Between two looks at a plan.
-const PAUSE: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Whether to wait.
+/// The flags for waiting on a plan.
 #[derive(clap::Args, Clone)]
-pub struct Waiting {
+pub struct WaitArgs {
     /// Wait for the plan to finish, and show its progress. Exit code 1 if it was canceled.
     #[arg(long)]
     pub wait: bool,
@@ -24,42 +23,43 @@ pub struct Waiting {
     pub limit: u64,
 }
 
-/// Looks again and again until a plan has ended.
-pub async fn until_ended(client: &Client, plan: &PlanProgress, waiting: &Waiting) -> Result<PlanProgress> {
-    let deadline = Instant::now() + text::limit(waiting.limit);
+/// Polls until the plan completes or is canceled, and returns its final state. Fails after the timeout.
+pub async fn wait_for_plan(client: &Client, plan: &PlanProgress, args: &WaitArgs) -> Result<PlanProgress> {
+    let deadline = Instant::now() + text::timeout(args.limit);
     // Draws nothing unless stderr is a terminal.
     let bar = ProgressBar::new(u64::from(plan.moves));
     let style = ProgressStyle::with_template("{prefix} [{bar:30}] {pos}/{len} moves  {msg}");
     bar.set_style(style.context("failed to create the progress bar")?.progress_chars("=> "));
     bar.set_prefix(plan.why.clone());
     loop {
-        // A router that does not answer now is asked again; the plan does not depend on it.
+        // Ignore errors and poll again: the plan does not depend on the router.
         if let Ok(history) = client.plan_history().await {
-            let now = found(history, &plan.plan_id).context("the plan is no longer in the cluster's history")?;
-            if now.ended_at.is_some() {
+            let progress =
+                find_plan(history, &plan.plan_id).context("the plan is no longer in the cluster's history")?;
+            if progress.ended_at.is_some() {
                 bar.finish_and_clear();
-                return Ok(now);
+                return Ok(progress);
             }
-            bar.set_position(u64::from(now.done));
-            bar.set_message(how_far(&now));
+            bar.set_position(u64::from(progress.done));
+            bar.set_message(format_remaining(&progress));
         }
         ensure!(
             Instant::now() < deadline,
             "timed out waiting for the plan, which is still running; see `dnc cluster history`"
         );
-        sleep(PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
-/// What a plan still has to do, in a few words.
-pub fn how_far(plan: &PlanProgress) -> String {
+/// Describes a plan's remaining bytes and time.
+pub fn format_remaining(plan: &PlanProgress) -> String {
     if plan.cancelled {
         return "canceled; waiting for moves in progress".into();
     }
-    format!("{}, {}", text::size(plan.bytes_left), text::time_left(plan.seconds_left, plan.time_is_assumed))
+    format!("{}, {}", text::size(plan.bytes_left), text::time_remaining(plan.seconds_left, plan.time_is_assumed))
 }
 
-fn found(history: PlanHistory, id: &str) -> Option<PlanProgress> {
+fn find_plan(history: PlanHistory, id: &str) -> Option<PlanProgress> {
     history.plans.into_iter().find(|plan| plan.plan_id == id)
 }
 
@@ -68,10 +68,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn how_far_a_plan_is_names_bytes_and_time_unless_it_was_cancelled() {
+    fn shows_remaining_bytes_and_time_unless_canceled() {
         let plan = PlanProgress { bytes_left: 2_048, seconds_left: Some(61), ..PlanProgress::default() };
-        assert_eq!(how_far(&plan), "2.00 KiB, about 1 min 1 s left");
+        assert_eq!(format_remaining(&plan), "2.00 KiB, about 1 min 1 s left");
         let cancelled = PlanProgress { cancelled: true, ..plan };
-        assert_eq!(how_far(&cancelled), "canceled; waiting for moves in progress");
+        assert_eq!(format_remaining(&cancelled), "canceled; waiting for moves in progress");
     }
 }

@@ -1,4 +1,4 @@
-//! Saved connections, and `dnc context`, which changes them.
+//! Contexts (saved connections), and the `dnc context` command that manages them.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -11,14 +11,14 @@ use serde_json::json;
 
 use super::Connection;
 use crate::args::Output;
-use crate::whole::Whole;
+use crate::atomic_output::AtomicOutput;
 use crate::{mistyped, output};
 
-/// The file of contexts.
+/// The contents of `contexts.toml`.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Contexts {
-    /// The one that commands use which name neither a context nor a router.
+    /// The default context, for commands that specify neither a context nor a router.
     pub current: Option<String>,
     #[serde(default)]
     contexts: BTreeMap<String, Connection>,
@@ -28,11 +28,11 @@ pub struct Contexts {
 #[derive(clap::Args)]
 pub struct ContextArgs {
     #[command(subcommand)]
-    act: Act,
+    command: ContextCommand,
 }
 
 #[derive(Subcommand)]
-enum Act {
+enum ContextCommand {
     /// Save a connection, replacing any context with the same name.
     Save {
         /// Context name.
@@ -70,86 +70,88 @@ enum Act {
     },
 }
 
-/// Does what was asked.
-pub fn run(asked: ContextArgs) -> Result<ExitCode> {
-    let mut all = Contexts::read()?;
-    let done = match asked.act {
-        Act::List { output } => return all.list(output).map(|()| ExitCode::SUCCESS),
-        Act::Save { name, router, ca, tenant, key_file } => {
+/// Runs the subcommand.
+pub fn run(args: ContextArgs) -> Result<ExitCode> {
+    let mut config = Contexts::read()?;
+    let message = match args.command {
+        ContextCommand::List { output } => return config.list(output).map(|()| ExitCode::SUCCESS),
+        ContextCommand::Save { name, router, ca, tenant, key_file } => {
             let connection = Connection { routers: router, ca: absolute(ca)?, tenant, key_file: absolute(key_file)? };
             connection.client()?;
-            all.contexts.insert(name.clone(), connection);
+            config.contexts.insert(name.clone(), connection);
             format!("saved {name}; use it with --context {name}, or make it the default: dnc context use {name}")
         }
-        Act::Use { name } => {
-            let routers = all.named(&name)?.routers.join(", ");
-            all.current = Some(name);
+        ContextCommand::Use { name } => {
+            let routers = config.get(&name)?.routers.join(", ");
+            config.current = Some(name);
             if std::env::var_os("DNC_ROUTER").is_some() {
                 output::warning("DNC_ROUTER is set in this shell and overrides the context");
             }
             format!("commands now connect to {routers}")
         }
-        Act::Leave => {
-            all.current = None;
+        ContextCommand::Leave => {
+            config.current = None;
             "no context is in use".into()
         }
-        Act::Remove { name } => {
-            all.named(&name)?;
-            // Commands would go to another cluster without a word.
+        ContextCommand::Remove { name } => {
+            config.get(&name)?;
+            // Otherwise, commands would silently switch to another cluster.
             ensure!(
-                all.current.as_ref() != Some(&name),
+                config.current.as_ref() != Some(&name),
                 "{name} is in use; run `dnc context leave` or switch to another first"
             );
-            all.contexts.remove(&name);
+            config.contexts.remove(&name);
             format!("removed {name}")
         }
     };
-    all.write()?;
-    output::line(done).map(|()| ExitCode::SUCCESS)
+    config.write()?;
+    output::line(message).map(|()| ExitCode::SUCCESS)
 }
 
-/// A context is used from any folder. Links are not followed: they are how keys and certificates are exchanged.
+/// Makes the path of an existing file absolute, so that the context works from any directory. Symlinks are not
+/// resolved, because they are used to rotate keys and certificates.
 fn absolute(file: Option<PathBuf>) -> Result<Option<PathBuf>> {
-    let found = |file: &Path| file.metadata().and_then(|_| std::path::absolute(file));
-    file.map(|file| found(&file).with_context(|| format!("read {}", file.display()))).transpose()
+    let resolve = |file: &Path| file.metadata().and_then(|_| std::path::absolute(file));
+    file.map(|file| resolve(&file).with_context(|| format!("read {}", file.display()))).transpose()
 }
 
 // === impl Contexts ===
 
 impl Contexts {
-    /// What is saved; nothing where no file is to be seen, as in the home of another user that `sudo` has left in `HOME`.
+    /// Reads the saved contexts. Returns none if the file is missing or not visible, as when `sudo` leaves `HOME`
+    /// pointing at another user's directory.
     pub fn read() -> Result<Contexts> {
-        let Some(path) = file().filter(|path| path.exists()) else { return Ok(Contexts::default()) };
-        let read = || format!("read {}", path.display());
-        toml::from_str(&std::fs::read_to_string(&path).with_context(read)?).with_context(read)
+        let Some(path) = config_path().filter(|path| path.exists()) else { return Ok(Contexts::default()) };
+        let error_context = || format!("read {}", path.display());
+        toml::from_str(&std::fs::read_to_string(&path).with_context(error_context)?).with_context(error_context)
     }
 
-    /// The context of this name, or else the one in use, if one is.
-    pub fn chosen(&self, name: Option<&str>) -> Result<Option<Connection>> {
-        name.or(self.current.as_deref()).map(|name| self.named(name).cloned()).transpose()
+    /// Returns the context `name`, or the current context (if any) when `name` is `None`.
+    pub fn select(&self, name: Option<&str>) -> Result<Option<Connection>> {
+        name.or(self.current.as_deref()).map(|name| self.get(name).cloned()).transpose()
     }
 
-    fn named(&self, name: &str) -> Result<&Connection> {
-        let known: Vec<String> = self.contexts.keys().cloned().collect();
-        self.contexts.get(name).ok_or_else(|| anyhow!(mistyped::sentence("context", name, &known)))
+    fn get(&self, name: &str) -> Result<&Connection> {
+        let names: Vec<String> = self.contexts.keys().cloned().collect();
+        self.contexts.get(name).ok_or_else(|| anyhow!(mistyped::not_found_message("context", name, &names)))
     }
 
     fn write(&self) -> Result<()> {
-        let path = file().context("cannot locate the contexts file; set HOME or XDG_CONFIG_HOME")?;
-        if let Some(folder) = path.parent() {
-            std::fs::create_dir_all(folder).with_context(|| format!("create {}", folder.display()))?;
+        let path = config_path().context("cannot locate the contexts file; set HOME or XDG_CONFIG_HOME")?;
+        if let Some(dir) = path.parent() {
+            std::fs::create_dir_all(dir).with_context(|| format!("create {}", dir.display()))?;
         }
-        let mut out = Whole::with_mode(path, 0o600)?;
+        let mut out = AtomicOutput::with_mode(path, 0o600)?;
         out.write(toml::to_string(self)?.as_bytes())?;
         out.finish().map(drop)
     }
 
-    fn list(&self, how: Output) -> Result<()> {
+    fn list(&self, format: Output) -> Result<()> {
         let is_current = |name: &String| self.current.as_ref() == Some(name);
-        if how != Output::Text {
-            let told = |(name, saved)| json!({ "name": name, "current": is_current(name), "connection": saved });
-            let all: Vec<_> = self.contexts.iter().map(told).collect();
-            return output::list(how, &json!({ "contexts": all }), &all);
+        if format != Output::Text {
+            let to_json = |(name, saved)| json!({ "name": name, "current": is_current(name), "connection": saved });
+            let items: Vec<_> = self.contexts.iter().map(to_json).collect();
+            return output::list(format, &json!({ "contexts": items }), &items);
         }
         let row = |(name, saved): (&String, &Connection)| {
             let key_file = saved.key_file.as_ref().map(|file| file.display().to_string());
@@ -161,8 +163,8 @@ impl Contexts {
     }
 }
 
-fn file() -> Option<PathBuf> {
-    let folder = |variable| std::env::var_os(variable).map(PathBuf::from).filter(|folder| folder.is_absolute());
-    let config = folder("XDG_CONFIG_HOME").or_else(|| Some(folder("HOME")?.join(".config")))?;
+fn config_path() -> Option<PathBuf> {
+    let dir = |env_var| std::env::var_os(env_var).map(PathBuf::from).filter(|dir| dir.is_absolute());
+    let config = dir("XDG_CONFIG_HOME").or_else(|| Some(dir("HOME")?.join(".config")))?;
     Some(config.join("dnc/contexts.toml"))
 }

@@ -1,4 +1,5 @@
-//! Where a command's routers are and who it calls as: from flags and variables, or from a saved context.
+//! Resolves a command's routers, tenant and credentials from flags, environment variables or a context (a saved
+//! connection).
 
 pub mod contexts;
 mod probe;
@@ -13,67 +14,67 @@ use dnc_core::access::ApiKey;
 use serde::{Deserialize, Serialize};
 
 use self::contexts::Contexts;
-use crate::args::Caller;
+use crate::args::ClientArgs;
 
-/// Where the router of `dnc dev` listens, and so where commands look unless they are told.
-pub const USUAL_ROUTER: &str = "http://127.0.0.1:7400";
-/// The variable that holds the caller's API key where no file does.
-const KEY_VARIABLE: &str = "DNC_API_KEY";
+/// The router that commands use by default. `dnc dev` listens here.
+pub const DEFAULT_ROUTER: &str = "http://127.0.0.1:7400";
+/// The environment variable that supplies the API key if no key file is set.
+const API_KEY_ENV_VAR: &str = "DNC_API_KEY";
 
-/// Routers, and who calls them.
+/// The settings needed to connect to a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Connection {
-    /// One at least, in the order in which they are tried.
+    /// Router URLs, tried in order. Never empty.
     pub routers: Vec<String>,
-    /// File with the CA of their certificates.
+    /// The CA certificate file that verifies the routers.
     pub ca: Option<PathBuf>,
-    /// The tenant to call for.
+    /// The tenant to act for.
     pub tenant: Option<String>,
-    /// File with the API key. A context never holds the key itself.
+    /// The file that contains the API key. A context never stores the key itself.
     pub key_file: Option<PathBuf>,
 }
 
 // === impl Connection ===
 
 impl Connection {
-    /// The connection that a command is told to use.
-    pub fn of(caller: &Caller) -> Result<Connection> {
-        let Caller { router, ca, tenant, key_file, context, .. } = caller.clone();
+    /// Resolves the settings from the arguments. The context applies only if they specify no router.
+    pub fn from_args(args: &ClientArgs) -> Result<Connection> {
+        let ClientArgs { router, ca, tenant, key_file, context, .. } = args.clone();
         let context = context.filter(|name| !name.is_empty());
-        let told = Connection { routers: router, ca, tenant, key_file };
-        // A context's key and tenant are for its own routers alone.
-        if !told.routers.is_empty() {
+        let explicit = Connection { routers: router, ca, tenant, key_file };
+        // A context's key and tenant must never be sent to other routers.
+        if !explicit.routers.is_empty() {
             ensure!(
                 context.is_none(),
                 "cannot use both a context and a router (--router, DNC_ROUTER); remove one of them"
             );
-            return Ok(told);
+            return Ok(explicit);
         }
-        let usual = || Connection { routers: vec![USUAL_ROUTER.into()], ..Connection::default() };
-        let saved = Contexts::read()?.chosen(context.as_deref())?.unwrap_or_else(usual);
+        let default = || Connection { routers: vec![DEFAULT_ROUTER.into()], ..Connection::default() };
+        let saved = Contexts::read()?.select(context.as_deref())?.unwrap_or_else(default);
         Ok(Connection {
             routers: saved.routers,
-            ca: either("DNC_CA", told.ca, saved.ca)?,
-            tenant: either("DNC_TENANT", told.tenant, saved.tenant)?,
-            key_file: either("DNC_KEY_FILE", told.key_file, saved.key_file)?,
+            ca: resolve_setting("DNC_CA", explicit.ca, saved.ca)?,
+            tenant: resolve_setting("DNC_TENANT", explicit.tenant, saved.tenant)?,
+            key_file: resolve_setting("DNC_KEY_FILE", explicit.key_file, saved.key_file)?,
         })
     }
 
-    /// A client of its routers, once one of them is seen to be there.
-    pub fn open(&self, limit: Duration) -> Result<Client> {
+    /// Returns a client, or fails if no router is reachable within `timeout`.
+    pub fn open(&self, timeout: Duration) -> Result<Client> {
         let client = self.client()?;
-        probe::any_router(&self.routers, self.ca.is_some(), limit)?;
+        probe::wait_for_router(&self.routers, self.ca.is_some(), timeout)?;
         Ok(client)
     }
 
-    /// The key to call with, if there is one.
+    /// Reads the API key from the key file if one is set, or else from the environment.
     pub fn api_key(&self) -> Result<Option<ApiKey>> {
         if let Some(file) = &self.key_file {
             return Ok(dnc_keyring::api_key::read_key(file)?);
         }
-        match std::env::var(KEY_VARIABLE) {
-            Ok(key) if !key.is_empty() => Ok(Some(key.trim().parse().context(KEY_VARIABLE)?)),
+        match std::env::var(API_KEY_ENV_VAR) {
+            Ok(key) if !key.is_empty() => Ok(Some(key.trim().parse().context(API_KEY_ENV_VAR)?)),
             _ => Ok(None),
         }
     }
@@ -98,14 +99,19 @@ fn warn_of_default_tenant() {
     });
 }
 
-/// What a command is told, or else what its context says. A flag may differ from that; a variable that does may have been forgotten.
-fn either<T: AsRef<OsStr> + PartialEq>(variable: &str, told: Option<T>, saved: Option<T>) -> Result<Option<T>> {
-    if let (Some(told), Some(saved)) = (&told, &saved) {
-        let is_variable = std::env::var_os(variable).is_some_and(|set| set == told.as_ref());
+/// Returns the explicit value, or else the context's. A flag may override the context, but a conflicting environment
+/// variable is an error, because the user may have forgotten that it is set.
+fn resolve_setting<T: AsRef<OsStr> + PartialEq>(
+    env_var: &str,
+    explicit: Option<T>,
+    saved: Option<T>,
+) -> Result<Option<T>> {
+    if let (Some(explicit), Some(saved)) = (&explicit, &saved) {
+        let is_from_env = std::env::var_os(env_var).is_some_and(|value| value == explicit.as_ref());
         ensure!(
-            told == saved || !is_variable,
-            "{variable} conflicts with the context; unset it, or run `dnc context leave`"
+            explicit == saved || !is_from_env,
+            "{env_var} conflicts with the context; unset it, or run `dnc context leave`"
         );
     }
-    Ok(told.or(saved))
+    Ok(explicit.or(saved))
 }

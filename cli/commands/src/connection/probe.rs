@@ -1,7 +1,8 @@
-//! Whether anybody is there, before a command is sent.
+//! Checks that a router is reachable before a command sends its request.
 //!
-//! The client tries for ten seconds and more, which is right while a router restarts and wrong when the address is. Nothing is sent
-//! here that could be carried out, so "no router" also means that nothing was done. What is not surely wrong is left to the client.
+//! The client retries for 10 seconds or more, which suits a restarting router but is too slow for a wrong address. The
+//! probe sends nothing that has an effect, so a "no router" error also means that nothing changed. The probe fails only
+//! if the addresses are certainly wrong, and leaves all other cases to the client.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
@@ -11,94 +12,98 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 
-/// Time to open a connection, and for the first bytes on it.
-const STEP: Duration = Duration::from_millis(400);
-/// Pause before an address is tried again: a router may be starting.
-const PAUSE: Duration = Duration::from_millis(100);
-/// How HTTP/2 begins: the preface, and empty settings (RFC 9113, section 3.4).
-const HTTP_2: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
-const HTTP_1: &[u8] = b"GET /healthz HTTP/1.0\r\n\r\n";
-/// The first byte of an alert of TLS.
+/// Applies separately to connecting and to reading the first byte.
+const IO_TIMEOUT: Duration = Duration::from_millis(400);
+/// An unreachable address is retried, because its router may be starting.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// The HTTP/2 connection preface and an empty SETTINGS frame (RFC 9113, section 3.4).
+const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
+const HTTP1_REQUEST: &[u8] = b"GET /healthz HTTP/1.0\r\n\r\n";
+/// The first byte of a TLS alert record.
 const TLS_ALERT: u8 = 21;
 
-/// Why an address is no router's.
+/// The reason why an address is not a usable router.
 #[derive(Debug, thiserror::Error)]
-enum Wrong {
+enum ProbeError {
     #[error("{0}")]
-    Nobody(#[from] io::Error),
+    Unreachable(#[from] io::Error),
     #[error("this is the REST port; use the router's gRPC port (default 7400)")]
-    Rest,
+    RestPort,
     #[error("this port requires TLS; use https:// and pass the CA certificate with --ca")]
-    Tls,
+    TlsRequired,
 }
 
-/// Returns as soon as one of these may be a router. With a CA, an address without a scheme is one for TLS.
-pub fn any_router(routers: &[String], has_ca: bool, limit: Duration) -> Result<()> {
-    let deadline = Instant::now() + limit;
-    let (found, findings) = mpsc::sync_channel(routers.len());
-    for (at, router) in routers.iter().enumerate() {
-        let (scheme, place) = router.split_once("://").unwrap_or((if has_ca { "https" } else { "http" }, router));
-        let place = place.split('/').next().unwrap_or(place).to_owned();
-        let (found, is_tls) = (found.clone(), scheme == "https");
-        // A thread each, for the lookup of a name has no time limit.
+/// Returns as soon as one of the addresses may be a router. With `has_ca`, an address without a scheme uses TLS.
+pub fn wait_for_router(routers: &[String], has_ca: bool, timeout: Duration) -> Result<()> {
+    let deadline = Instant::now() + timeout;
+    let (sender, receiver) = mpsc::sync_channel(routers.len());
+    for (index, router) in routers.iter().enumerate() {
+        let (scheme, authority) = router.split_once("://").unwrap_or((if has_ca { "https" } else { "http" }, router));
+        let authority = authority.split('/').next().unwrap_or(authority).to_owned();
+        let (sender, is_tls) = (sender.clone(), scheme == "https");
+        // Use one thread per address, because a DNS lookup has no timeout.
         thread::spawn(move || {
             loop {
-                let finding = look(&place, is_tls);
-                let may_come = matches!(finding, Err(Wrong::Nobody(_)));
-                if found.send((at, finding)).is_err() || !may_come {
+                let result = probe(&authority, is_tls);
+                let should_retry = matches!(result, Err(ProbeError::Unreachable(_)));
+                if sender.send((index, result)).is_err() || !should_retry {
                     return;
                 }
-                thread::sleep(PAUSE);
+                thread::sleep(RETRY_DELAY);
             }
         });
     }
-    let mut wrongs: Vec<Option<Wrong>> = routers.iter().map(|_| None).collect();
-    let is_absent = |wrong: &Wrong| matches!(wrong, Wrong::Nobody(_));
-    while wrongs.iter().any(|wrong| wrong.as_ref().is_none_or(is_absent))
-        && let Some(left) = deadline.checked_duration_since(Instant::now())
-        && let Ok((at, finding)) = findings.recv_timeout(left)
+    let mut errors: Vec<Option<ProbeError>> = routers.iter().map(|_| None).collect();
+    let is_unreachable = |error: &ProbeError| matches!(error, ProbeError::Unreachable(_));
+    while errors.iter().any(|error| error.as_ref().is_none_or(is_unreachable))
+        && let Some(remaining) = deadline.checked_duration_since(Instant::now())
+        && let Ok((index, result)) = receiver.recv_timeout(remaining)
     {
-        let Err(wrong) = finding else { return Ok(()) };
-        wrongs[at] = Some(wrong);
+        let Err(error) = result else { return Ok(()) };
+        errors[index] = Some(error);
     }
-    // Of a name that is still being looked up nothing is known.
-    let Some(wrongs) = wrongs.into_iter().collect::<Option<Vec<Wrong>>>() else { return Ok(()) };
-    let tried: Vec<String> = routers.iter().zip(&wrongs).map(|(router, why)| format!("{router}: {why}")).collect();
+    // An address whose DNS lookup is still running may yet be a router.
+    let Some(errors) = errors.into_iter().collect::<Option<Vec<ProbeError>>>() else { return Ok(()) };
+    let failures: Vec<String> =
+        routers.iter().zip(&errors).map(|(router, error)| format!("{router}: {error}")).collect();
     let advice =
         "\nStart one (`dnc dev` runs a local cluster), or set its address with --router, DNC_ROUTER or `dnc context`.";
-    bail!("no router at {}{}", tried.join("; or at "), if wrongs.iter().any(is_absent) { advice } else { "" })
+    bail!("no router at {}{}", failures.join("; or at "), if errors.iter().any(is_unreachable) { advice } else { "" })
 }
 
-fn look(place: &str, is_tls: bool) -> Result<(), Wrong> {
-    let stream = connect(place)?;
+fn probe(authority: &str, is_tls: bool) -> Result<(), ProbeError> {
+    let stream = connect(authority)?;
     if is_tls {
         return Ok(());
     }
-    match first_byte(stream, HTTP_2) {
-        Ok(TLS_ALERT) => Err(Wrong::Tls),
-        Ok(b'H') => Err(Wrong::Rest),
-        // A server of HTTP/1 may close without a word.
-        Err(why) if why.kind() != ErrorKind::WouldBlock && matches!(first_byte(connect(place)?, HTTP_1), Ok(b'H')) => {
-            Err(Wrong::Rest)
+    match first_byte(stream, HTTP2_PREFACE) {
+        Ok(TLS_ALERT) => Err(ProbeError::TlsRequired),
+        Ok(b'H') => Err(ProbeError::RestPort),
+        // An HTTP/1 server may close the connection without responding to the preface.
+        Err(error)
+            if error.kind() != ErrorKind::WouldBlock
+                && matches!(first_byte(connect(authority)?, HTTP1_REQUEST), Ok(b'H')) =>
+        {
+            Err(ProbeError::RestPort)
         }
         _ => Ok(()),
     }
 }
 
-fn connect(place: &str) -> io::Result<TcpStream> {
-    let mut last = ErrorKind::NotFound.into();
-    for address in place.to_socket_addrs()? {
-        match TcpStream::connect_timeout(&address, STEP) {
+fn connect(authority: &str) -> io::Result<TcpStream> {
+    let mut last_error = ErrorKind::NotFound.into();
+    for address in authority.to_socket_addrs()? {
+        match TcpStream::connect_timeout(&address, IO_TIMEOUT) {
             Ok(stream) => return Ok(stream),
-            Err(why) => last = why,
+            Err(error) => last_error = error,
         }
     }
-    Err(last)
+    Err(last_error)
 }
 
 fn first_byte(mut stream: TcpStream, request: &[u8]) -> io::Result<u8> {
     let mut first = [0];
-    stream.set_read_timeout(Some(STEP))?;
+    stream.set_read_timeout(Some(IO_TIMEOUT))?;
     stream.write_all(request)?;
     stream.read_exact(&mut first).map(|()| first[0])
 }
@@ -109,31 +114,31 @@ mod tests {
 
     use super::*;
 
-    const LIMIT: Duration = Duration::from_secs(30);
+    const TIMEOUT: Duration = Duration::from_secs(30);
 
-    /// The address of a server that answers everything with these bytes.
-    fn answering(answer: &'static [u8]) -> String {
+    /// Starts a server that sends `response` on every connection, and returns its URL.
+    fn spawn_server(response: &'static [u8]) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = format!("http://{}", listener.local_addr().unwrap());
         thread::spawn(move || {
             for mut stream in listener.incoming().flatten() {
-                let _ = stream.read(&mut [0; 64]).and_then(|_| stream.write_all(answer));
+                let _ = stream.read(&mut [0; 64]).and_then(|_| stream.write_all(response));
             }
         });
         address
     }
 
     #[test]
-    fn a_port_for_tls_is_named_and_one_router_among_wrong_addresses_is_enough() {
-        let tls = answering(&[TLS_ALERT, 3, 3]);
-        let said = any_router(std::slice::from_ref(&tls), false, LIMIT).unwrap_err().to_string();
-        assert!(said.contains(&tls) && said.contains("https://"), "{said}");
-        any_router(&[tls, answering(b"HTTP/1.1 400"), answering(&[0, 0, 0, 4])], false, LIMIT).unwrap();
+    fn detects_tls_port_and_needs_only_one_good_address() {
+        let tls = spawn_server(&[TLS_ALERT, 3, 3]);
+        let message = wait_for_router(std::slice::from_ref(&tls), false, TIMEOUT).unwrap_err().to_string();
+        assert!(message.contains(&tls) && message.contains("https://"), "{message}");
+        wait_for_router(&[tls, spawn_server(b"HTTP/1.1 400"), spawn_server(&[0, 0, 0, 4])], false, TIMEOUT).unwrap();
     }
 
     #[test]
-    fn a_router_that_is_slow_to_answer_is_left_to_the_client() {
+    fn slow_router_passes_the_probe() {
         let silent = TcpListener::bind("127.0.0.1:0").unwrap();
-        any_router(&[silent.local_addr().unwrap().to_string()], false, LIMIT).unwrap();
+        wait_for_router(&[silent.local_addr().unwrap().to_string()], false, TIMEOUT).unwrap();
     }
 }

@@ -1,4 +1,5 @@
-//! `dnc exempt import`: the exemptions of a file, added to what is known or in the place of what the file said before.
+//! `dnc exempt import`: grants the exemptions in a file. With `--replace`, it also withdraws those of the same source
+//! that the file omits.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -6,30 +7,30 @@ use std::process::ExitCode;
 use anyhow::{Context, Result, bail};
 use dnc_client::{Client, Error};
 use dnc_optouts::file::ColumnMapping;
-use dnc_optouts::file::exemptions::{self, Contents, ReadOptions, Row};
-use dnc_optouts::file::replace::{self, LeftOut};
+use dnc_optouts::file::exemptions::{self, ExemptionFile, ExemptionRow, ReadOptions};
+use dnc_optouts::file::replace::{self, Withdrawals};
 use dnc_proto::v1::{BulkExemptionsResponse, BulkGrantExemptionsRequest, GrantExemptionRequest, WriteOutcome};
 use futures::{StreamExt, stream};
 use jiff::Zoned;
 use serde_json::json;
 
-use super::Ground;
+use super::BasisArg;
 use super::search::RemoteExemptions;
-use crate::args::{Caller, Output};
-use crate::encryption::refuse_encrypted;
+use crate::args::{ClientArgs, Output};
+use crate::encryption::reject_encrypted;
 use crate::rejects::RejectFile;
-use crate::suppress::parts::{PATIENCE, count_all, unless_stopped};
-use crate::suppress::size::PartSize;
-use crate::suppress::{IN_PART, lines};
-use crate::{bar, client, explain, output, rejects, shutdown};
+use crate::suppress::batch_size::BatchSize;
+use crate::suppress::upload::{BATCH_RETRY_TIMEOUT, send_batches, with_drain_timeout};
+use crate::suppress::{EXIT_PARTIAL, lines};
+use crate::{bar, connect, output, rejects, shutdown, user_error};
 
-/// Rows that are named because they exempt nobody.
-const SHOWN: usize = 20;
+/// The most failed rows that are reported individually.
+const MAX_REPORTED_ROWS: usize = 20;
 /// The most text in a request. A retry resends the whole batch, so a slow cluster must be able to write it within one deadline.
-const BATCH_BYTES: usize = 2 << 20;
+const MAX_BATCH_BYTES: usize = 2 << 20;
 
 #[derive(clap::Args)]
-pub struct Import {
+pub struct ExemptImportArgs {
     /// Input table (CSV, .xlsx) with the columns phone_number and purchase_date, inquiry_date or consent_date.
     file: PathBuf,
     /// System that the file comes from, such as a store or CRM. Use the same name for each import.
@@ -40,7 +41,7 @@ pub struct Import {
     granted_by: String,
     /// Basis for the dates in the `since` column, for rows without a `ground` value.
     #[arg(long, visible_alias = "basis", value_name = "BASIS", value_enum)]
-    ground: Option<Ground>,
+    ground: Option<BasisArg>,
     /// Read a column of another name as a field, such as purchase_date=Closed. Repeatable.
     #[arg(long, value_name = "FIELD=COLUMN")]
     column: Vec<ColumnMapping>,
@@ -71,143 +72,170 @@ pub struct Import {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
-/// What came of the rows.
+/// Counts the rows by outcome.
 #[derive(Default)]
 struct Tally {
     exempted: u64,
-    /// Rows that are older than an opt-out, a revocation, or the exemption that stands.
-    older: u64,
-    refused: u64,
-    /// Rows that may be done, or can be.
-    open: u64,
-    /// What a file that replaces another one left standing, and what it brought in and does not stand.
-    left: u64,
-    gone: u64,
-    shown: Vec<(u64, String)>,
+    /// Rows that are older than an opt-out, a revocation or the active exemption.
+    superseded: u64,
+    rejected: u64,
+    /// Rows that were not applied or whose outcome is unknown. A retry can resolve them.
+    unconfirmed: u64,
+    /// Mismatches after `--replace`: `extra` exemptions are active but not in the file, and `missing` ones were
+    /// imported but are no longer active.
+    extra: u64,
+    missing: u64,
+    row_errors: Vec<(u64, String)>,
 }
 
-// === impl Import ===
+// === impl ExemptImportArgs ===
 
-impl Import {
+impl ExemptImportArgs {
     pub async fn run(self) -> Result<ExitCode> {
         if self.source.trim().is_empty() {
             bail!("--source must not be empty");
         }
-        let client = client(&self.caller)?;
-        let ground = self.ground.map_or_else(String::new, |ground| ground.known().as_str().into());
-        let usual =
-            GrantExemptionRequest { granted_by: self.granted_by.clone(), ground, ..GrantExemptionRequest::default() };
-        refuse_encrypted(&self.file)?;
+        let client = connect(&self.client_args)?;
+        let basis = self.ground.map_or_else(String::new, |basis| basis.to_basis().as_str().into());
+        let defaults = GrantExemptionRequest {
+            granted_by: self.granted_by.clone(),
+            ground: basis,
+            ..GrantExemptionRequest::default()
+        };
+        reject_encrypted(&self.file)?;
         if let Some(path) = &self.rejects {
             rejects::prepare(path, std::slice::from_ref(&self.file))?;
         }
-        let mut asked = ReadOptions::new(usual.clone(), self.replace.then(|| self.source.clone()), &Zoned::now());
-        (asked.ignored, asked.mappings) = (self.ignore_column.clone(), self.column.clone());
-        asked.reading.default_country = self.default_country;
-        let Contents { rows, fault, unreadable, .. } = self.read(&asked).inspect_err(|_| {
+        let mut options = ReadOptions::new(defaults.clone(), self.replace.then(|| self.source.clone()), &Zoned::now());
+        (options.ignored, options.mappings) = (self.ignore_column.clone(), self.column.clone());
+        options.file_options.default_country = self.default_country;
+        let ExemptionFile { rows, error: fault, unreadable, .. } = self.read(&options).inspect_err(|_| {
             if self.replace {
                 output::warning("no withdrawal was applied: all exemptions of this source are STILL IN FORCE");
             }
         })?;
         let store = RemoteExemptions(&client);
-        let (mut left_out, mut doubt) = (LeftOut::default(), None);
+        let (mut withdrawals, mut objection) = (Withdrawals::default(), None);
         if self.replace {
-            left_out = replace::left_out(&store, &self.source, &rows, &unreadable).await?;
-            doubt =
-                if self.force || self.withdrawals_only { None } else { left_out.doubt(&store, &self.source).await? };
+            withdrawals = replace::find_withdrawals(&store, &self.source, &rows, &unreadable).await?;
+            objection = if self.force || self.withdrawals_only {
+                None
+            } else {
+                withdrawals.safety_warning(&store, &self.source).await?
+            };
         }
-        let exit_code = ExitCode::from(if fault.is_some() { IN_PART } else { 0 });
+        let exit_code = ExitCode::from(if fault.is_some() { EXIT_PARTIAL } else { 0 });
         match fault {
             Some(fault) if self.withdrawals_only => output::warning(fault),
-            Some(fault) => bail!(left_out.rejection(&fault)),
+            Some(fault) => bail!(withdrawals.rejection(&fault)),
             None => {}
         }
         let rows = if self.withdrawals_only { Vec::new() } else { rows };
         if self.dry_run {
-            return self.tell(&rows, &left_out, doubt);
+            return self.print_dry_run(&rows, &withdrawals, objection);
         }
-        if let Some(doubt) = doubt {
-            bail!(left_out.rejection(&replace::suspicious(doubt)));
+        if let Some(objection) = objection {
+            bail!(withdrawals.rejection(&replace::safety_error(objection)));
         }
-        // First, so that at no time more is exempt than one of the two files says.
-        let ended = left_out.end(&store, &self.source, &self.granted_by).await?;
+        // Withdraw before granting, so that the exempt numbers are always a subset of the old file or of the new one.
+        let withdrawn = withdrawals.apply(&store, &self.source, &self.granted_by).await?;
         if self.withdrawals_only {
-            match self.caller.output {
+            match self.client_args.output {
                 Output::Text => {
-                    output::line(format_args!("{} exemptions withdrawn, none granted", output::thousands(ended)))
+                    output::line(format_args!("{} exemptions withdrawn, none granted", output::thousands(withdrawn)))
                 }
-                how => Tally::default().print(how, 0, ended),
+                format => Tally::default().print(format, 0, withdrawn),
             }?;
             return Ok(exit_code);
         }
-        self.send(&client, &rows, &usual, ended).await
+        self.send(&client, &rows, &defaults, withdrawn).await
     }
 
-    /// Reads the file, prints how, and writes its invalid rows.
-    fn read(&self, asked: &ReadOptions) -> Result<Contents> {
+    /// Reads the file, prints how its columns were interpreted, and writes its invalid rows to the rejects file.
+    fn read(&self, options: &ReadOptions) -> Result<ExemptionFile> {
         let ((name, file), mut rejects) = (lines::open(&self.file)?, RejectFile::new(self.rejects.clone()));
-        let contents = rejects.add(|table| exemptions::read(&name, file, asked, table))??;
+        let contents = rejects.add(|table| exemptions::read(&name, file, options, table))??;
         let columns: Vec<String> =
             contents.columns.iter().map(|(name, meaning)| format!("{name} = {meaning}")).collect();
         output::note(format_args!("read as: {}", columns.join("; ")));
-        contents.notes.iter().map(crate::advice::text).for_each(output::note);
+        contents.notes.iter().map(crate::advice::render).for_each(output::note);
         rejects.finish()?;
         Ok(contents)
     }
 
-    async fn send(&self, client: &Client, rows: &[Row], usual: &GrantExemptionRequest, ended: u64) -> Result<ExitCode> {
+    async fn send(
+        &self,
+        client: &Client,
+        rows: &[ExemptionRow],
+        defaults: &GrantExemptionRequest,
+        withdrawn: u64,
+    ) -> Result<ExitCode> {
         let stop = shutdown::on_signals()?;
-        let halt = stop.child_token();
+        let stop_sending = stop.child_token();
         let bar = bar::numbers(Some(rows.len() as u64));
-        let client = client.clone().with_patience(PATIENCE);
-        let longest = rows.iter().map(|row| row.bytes(usual)).fold(1, usize::max);
-        let batch = (BATCH_BYTES / longest).clamp(1, PartSize::Large.items());
-        let parts = stream::iter(rows.chunks(batch)).take_until(halt.clone().cancelled_owned());
-        let answers = parts.map(|part| {
-            let items = part.iter().map(|row| row.request(usual)).collect();
+        let client = client.clone().with_patience(BATCH_RETRY_TIMEOUT);
+        let longest = rows.iter().map(|row| row.encoded_size(defaults)).fold(1, usize::max);
+        let batch_size = (MAX_BATCH_BYTES / longest).clamp(1, BatchSize::Large.items());
+        let batches = stream::iter(rows.chunks(batch_size)).take_until(stop_sending.clone().cancelled_owned());
+        let responses = batches.map(|batch| {
+            let items = batch.iter().map(|row| row.to_request(defaults)).collect();
             let (source, restore_withdrawn) = (self.source.clone(), self.restore_withdrawn);
             let request = BulkGrantExemptionsRequest { items, source, request_id: String::new(), restore_withdrawn };
             let (client, stop) = (&client, &stop);
-            async move { (part, unless_stopped(stop, client.bulk_grant_exemptions(request)).await) }
+            async move { (batch, with_drain_timeout(stop, client.bulk_grant_exemptions(request)).await) }
         });
         let mut tally = Tally::default();
-        let mut outcome = count_all(answers, 1, &halt, |(part, answered)| {
-            let counted = tally.add(part, answered);
+        let mut outcome = send_batches(responses, 1, &stop_sending, |(batch, response)| {
+            let counted = tally.record_batch(batch, response);
             bar.set_position(tally.exempted);
-            counted.map_err(explain)
+            counted.map_err(user_error)
         })
         .await;
         bar.finish_and_clear();
         if self.replace && outcome.is_ok() && !stop.is_cancelled() {
-            // Another import of the source may have run beside this one.
-            match replace::left_out(&RemoteExemptions(&client), &self.source, rows, &Default::default()).await {
-                Ok(now) => (tally.left, tally.gone) = (now.count(), tally.exempted.saturating_sub(now.known())),
-                Err(why) => outcome = Err(why.context("cannot confirm that the source now matches the file")),
+            // Compare again, because another import of the same source may have run concurrently.
+            match replace::find_withdrawals(&RemoteExemptions(&client), &self.source, rows, &Default::default()).await {
+                Ok(recheck) => {
+                    (tally.extra, tally.missing) =
+                        (recheck.count(), tally.exempted.saturating_sub(recheck.retained_count()))
+                }
+                Err(error) => outcome = Err(error.context("cannot confirm that the source now matches the file")),
             }
         }
-        tally.print(self.caller.output, rows.len() as u64, ended)?;
+        tally.print(self.client_args.output, rows.len() as u64, withdrawn)?;
         outcome.context("the import did not finish; run the same command again (nothing is applied twice)")?;
         if stop.is_cancelled() {
             output::note("stopped; to resume, run the same command again (nothing is applied twice)");
         }
-        let is_whole = tally.refused + tally.open + tally.left + tally.gone == 0 && !stop.is_cancelled();
-        Ok(ExitCode::from(if is_whole { 0 } else { IN_PART }))
+        let is_complete = tally.rejected + tally.unconfirmed + tally.extra + tally.missing == 0 && !stop.is_cancelled();
+        Ok(ExitCode::from(if is_complete { 0 } else { EXIT_PARTIAL }))
     }
 
-    /// What would be done.
-    fn tell(&self, rows: &[Row], left_out: &LeftOut, doubt: Option<String>) -> Result<ExitCode> {
-        let (exemptions, ending) = (rows.len() as u64, left_out.count());
-        match self.caller.output {
+    /// Prints what the import would change. `objection` is the reason why it would need `--force`.
+    fn print_dry_run(
+        &self,
+        rows: &[ExemptionRow],
+        withdrawals: &Withdrawals,
+        objection: Option<String>,
+    ) -> Result<ExitCode> {
+        let (exemptions, to_withdraw) = (rows.len() as u64, withdrawals.count());
+        match self.client_args.output {
             Output::Json | Output::Jsonl => {
-                output::json(&json!({ "exemptions": exemptions, "would_end": ending, "doubt": doubt }))?
+                output::json(&json!({ "exemptions": exemptions, "would_end": to_withdraw, "doubt": objection }))?
             }
             Output::Text => {
-                let shown = output::thousands;
-                output::line(format_args!("{} exemptions, {} would be withdrawn", shown(exemptions), shown(ending)))?;
-                doubt.map_or(Ok(()), |doubt| output::line(format_args!("this import would need --force: {doubt}")))?;
+                let thousands = output::thousands;
+                output::line(format_args!(
+                    "{} exemptions, {} would be withdrawn",
+                    thousands(exemptions),
+                    thousands(to_withdraw)
+                ))?;
+                objection.map_or(Ok(()), |objection| {
+                    output::line(format_args!("this import would need --force: {objection}"))
+                })?;
             }
         }
         Ok(ExitCode::SUCCESS)
@@ -217,57 +245,62 @@ impl Import {
 // === impl Tally ===
 
 impl Tally {
-    /// Counts what became of a part; no answer if nobody waited for it.
-    fn add(&mut self, part: &[Row], answered: Option<Result<BulkExemptionsResponse, Error>>) -> Result<(), Error> {
-        let results = match answered {
-            Some(Ok(answer)) => answer.results,
-            Some(Err(why)) => {
-                self.open += part.len() as u64;
-                return Err(why);
+    /// Counts the results of a batch. `response` is `None` if the request was abandoned at shutdown.
+    fn record_batch(
+        &mut self,
+        batch: &[ExemptionRow],
+        response: Option<Result<BulkExemptionsResponse, Error>>,
+    ) -> Result<(), Error> {
+        let results = match response {
+            Some(Ok(response)) => response.results,
+            Some(Err(error)) => {
+                self.unconfirmed += batch.len() as u64;
+                return Err(error);
             }
             None => Vec::new(),
         };
-        self.open += part.len().saturating_sub(results.len()) as u64;
-        for (row, result) in part.iter().zip(results) {
+        self.unconfirmed += batch.len().saturating_sub(results.len()) as u64;
+        for (row, result) in batch.iter().zip(results) {
             *match result.outcome() {
                 WriteOutcome::Acknowledged => {
                     self.exempted += 1;
                     continue;
                 }
-                WriteOutcome::Refused if result.kept > 0 => &mut self.older,
-                WriteOutcome::Refused => &mut self.refused,
-                WriteOutcome::NotDone | WriteOutcome::Unknown | WriteOutcome::Unspecified => &mut self.open,
+                WriteOutcome::Refused if result.kept > 0 => &mut self.superseded,
+                WriteOutcome::Refused => &mut self.rejected,
+                WriteOutcome::NotDone | WriteOutcome::Unknown | WriteOutcome::Unspecified => &mut self.unconfirmed,
             } += 1;
-            if self.shown.len() < SHOWN {
-                self.shown.push((row.line, result.diagnostic.as_ref().map_or(result.error, crate::advice::text)));
+            if self.row_errors.len() < MAX_REPORTED_ROWS {
+                self.row_errors
+                    .push((row.line, result.diagnostic.as_ref().map_or(result.error, crate::advice::render)));
             }
         }
         Ok(())
     }
 
-    fn print(&self, how: Output, rows: u64, ended: u64) -> Result<()> {
-        if how != Output::Text {
-            let shown = self.shown.iter().map(|(line, why)| json!({ "line": line, "error": why }));
+    fn print(&self, format: Output, rows: u64, withdrawn: u64) -> Result<()> {
+        if format != Output::Text {
+            let formatted = self.row_errors.iter().map(|(line, error)| json!({ "line": line, "error": error }));
             return output::json(&json!({
-                "exemptions": rows, "exempted": self.exempted, "older": self.older, "refused": self.refused,
-                "open": self.open, "ended": ended, "left": self.left, "gone": self.gone,
-                "lines": shown.collect::<Vec<_>>(),
+                "exemptions": rows, "exempted": self.exempted, "older": self.superseded, "refused": self.rejected,
+                "open": self.unconfirmed, "ended": withdrawn, "left": self.extra, "gone": self.missing,
+                "lines": formatted.collect::<Vec<_>>(),
             }));
         }
-        self.shown.iter().try_for_each(|(line, why)| output::line(format_args!("line {line}: {why}")))?;
-        let shown = output::thousands;
-        for (count, what) in [
-            (ended, "withdrawn, because the file omits them or has an earlier date"),
-            (self.older, "not applied: an opt-out, a revocation, a withdrawal or the active exemption is newer"),
-            (self.refused, "rejected"),
-            (self.open, "not confirmed"),
-            (self.left, "active but not in the file: another import of this source overlapped; run this one again"),
-            (self.gone, "ended during the import by an opt-out, a revocation or another import of this source"),
+        self.row_errors.iter().try_for_each(|(line, error)| output::line(format_args!("line {line}: {error}")))?;
+        let formatted = output::thousands;
+        for (count, label) in [
+            (withdrawn, "withdrawn, because the file omits them or has an earlier date"),
+            (self.superseded, "not applied: an opt-out, a revocation, a withdrawal or the active exemption is newer"),
+            (self.rejected, "rejected"),
+            (self.unconfirmed, "not confirmed"),
+            (self.extra, "active but not in the file: another import of this source overlapped; run this one again"),
+            (self.missing, "ended during the import by an opt-out, a revocation or another import of this source"),
         ] {
             if count > 0 {
-                output::line(format_args!("{} {what}", shown(count)))?;
+                output::line(format_args!("{} {label}", formatted(count)))?;
             }
         }
-        output::line(format_args!("{} of {} exemptions imported", shown(self.exempted), shown(rows)))
+        output::line(format_args!("{} of {} exemptions imported", formatted(self.exempted), formatted(rows)))
     }
 }

@@ -1,6 +1,7 @@
-//! `dnc exempt`: why a number may be called although a federal or state registry lists it.
+//! `dnc exempt`: manages exemptions. An exemption is an established business relationship (EBR) or consent that allows
+//! calls to a number on a federal or state list.
 //!
-//! Below is one number; `import` sends a file, and `search` finds and exports.
+//! This module has the subcommands for a single number. `import` uploads a file, and `search` searches and exports.
 
 mod import;
 mod search;
@@ -16,25 +17,25 @@ use jiff::tz::TimeZone;
 use jiff::{Span, Timestamp};
 use serde_json::json;
 
-use super::{client, explain, plain};
-use crate::args::{Caller, Output};
+use super::{connect, sanitize, user_error};
+use crate::args::{ClientArgs, Output};
 use crate::output;
 
 /// Arguments of `dnc exempt`.
 #[derive(clap::Args)]
 pub struct ExemptArgs {
     #[command(subcommand)]
-    act: Act,
+    command: ExemptCommand,
 }
 
 #[derive(Subcommand)]
-enum Act {
+enum ExemptCommand {
     /// Record an established business relationship (EBR) or written consent for a number.
-    Grant(Grant),
+    Grant(GrantArgs),
     /// Revoke a number's exemptions. They stop applying to checks as soon as the command succeeds.
-    Revoke(Revoke),
+    Revoke(RevokeArgs),
     /// List a number's exemptions, including those that have ended.
-    List(List),
+    List(ListArgs),
     /// Import exemptions from a file that contains only numbers that may be called
     ///
     /// The file needs a phone column and a date column: purchase_date, inquiry_date or
@@ -47,20 +48,20 @@ enum Act {
     ///
     ///   dnc exempt import customers.csv --source shop --granted-by crm --replace
     #[command(verbatim_doc_comment)]
-    Import(import::Import),
+    Import(import::ExemptImportArgs),
     /// Search exemptions, ordered by phone number.
-    Search(search::Search),
+    Search(search::ExemptSearchArgs),
     /// Export all active exemptions to a file that `import` can read.
-    Export(search::Export),
+    Export(search::ExemptExportArgs),
 }
 
 #[derive(clap::Args)]
-struct Grant {
+struct GrantArgs {
     /// Phone number.
     number: String,
     /// Basis of the exemption.
     #[arg(long, visible_alias = "basis", value_name = "BASIS", value_enum)]
-    ground: Ground,
+    ground: BasisArg,
     /// Date of the purchase, inquiry or consent.
     #[arg(long, value_name = "YYYY-MM-DD")]
     since: String,
@@ -99,11 +100,11 @@ struct Grant {
     #[arg(long, value_name = "UUID", default_value = "")]
     request_id: String,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
 #[derive(clap::Args)]
-struct Revoke {
+struct RevokeArgs {
     /// Phone number.
     number: String,
     /// Reason for the revocation.
@@ -119,20 +120,20 @@ struct Revoke {
     #[arg(long, value_name = "UUID", default_value = "")]
     request_id: String,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
 #[derive(clap::Args)]
-struct List {
+struct ListArgs {
     /// Phone number.
     number: String,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
-/// What an exemption rests on.
+/// The legal basis of an exemption, which the API calls `ground`.
 #[derive(Clone, Copy, ValueEnum)]
-enum Ground {
+enum BasisArg {
     /// EBR from a purchase: 18 months on the National DNC Registry.
     Purchase,
     /// EBR from an inquiry: 3 months on the National DNC Registry.
@@ -146,59 +147,59 @@ enum Ground {
 
 // === impl Ground ===
 
-impl Ground {
-    fn known(self) -> exemption::Ground {
+impl BasisArg {
+    fn to_basis(self) -> exemption::Basis {
         match self {
-            Ground::Purchase => exemption::Ground::Purchase,
-            Ground::Inquiry => exemption::Ground::Inquiry,
-            Ground::Consent => exemption::Ground::Consent,
-            Ground::ExpressConsent => exemption::Ground::ExpressConsent,
+            BasisArg::Purchase => exemption::Basis::Purchase,
+            BasisArg::Inquiry => exemption::Basis::Inquiry,
+            BasisArg::Consent => exemption::Basis::Consent,
+            BasisArg::ExpressConsent => exemption::Basis::ExpressConsent,
         }
     }
 }
 
-/// Does what was asked.
-pub fn run(asked: ExemptArgs) -> crate::Run {
+/// Runs the subcommand.
+pub fn run(args: ExemptArgs) -> crate::CommandFuture {
     Box::pin(async move {
-        match asked.act {
-            Act::Grant(grant) => self::grant(grant).await?,
-            Act::Revoke(revoke) => self::revoke(revoke).await?,
-            Act::List(list) => self::list(list).await?,
-            Act::Import(import) => return import.run().await,
-            Act::Search(search) => return search.run().await,
-            Act::Export(export) => return export.run().await,
+        match args.command {
+            ExemptCommand::Grant(grant) => self::grant(grant).await?,
+            ExemptCommand::Revoke(revoke) => self::revoke(revoke).await?,
+            ExemptCommand::List(list) => self::list(list).await?,
+            ExemptCommand::Import(import) => return import.run().await,
+            ExemptCommand::Search(search) => return search.run().await,
+            ExemptCommand::Export(export) => return export.run().await,
         }
         Ok(ExitCode::SUCCESS)
     })
 }
 
-async fn grant(asked: Grant) -> Result<()> {
+async fn grant(args: GrantArgs) -> Result<()> {
     let request = GrantExemptionRequest {
-        phone_number: asked.number,
-        ground: asked.ground.known().as_str().into(),
-        since: asked.since,
-        expires_at: asked.expires_at,
-        proof: asked.proof,
-        proof_sha256: asked.proof_sha256,
-        consumer_name: asked.consumer_name,
-        purpose: asked.purpose,
-        consent_request: asked.consent_request,
-        brand: asked.brand,
-        notes: asked.notes,
-        granted_by: asked.granted_by,
-        request_id: asked.request_id,
-        force: asked.force,
+        phone_number: args.number,
+        ground: args.ground.to_basis().as_str().into(),
+        since: args.since,
+        expires_at: args.expires_at,
+        proof: args.proof,
+        proof_sha256: args.proof_sha256,
+        consumer_name: args.consumer_name,
+        purpose: args.purpose,
+        consent_request: args.consent_request,
+        brand: args.brand,
+        notes: args.notes,
+        granted_by: args.granted_by,
+        request_id: args.request_id,
+        force: args.force,
         source: String::new(),
     };
-    let granted = client(&asked.caller)?.grant_exemption(request).await;
-    let granted = granted.map_err(explain).context("failed to grant the exemption")?;
-    if let Some(end) = federal_end(asked.ground, &granted.since) {
-        output::warning(format_args!("for the National DNC Registry, this {} expired on {end}", granted.ground));
+    let granted = connect(&args.client_args)?.grant_exemption(request).await;
+    let granted = granted.map_err(user_error).context("failed to grant the exemption")?;
+    if let Some(expiry) = federal_expiry(args.ground, &granted.since) {
+        output::warning(format_args!("for the National DNC Registry, this {} expired on {expiry}", granted.ground));
     }
-    if asked.force {
+    if args.force {
         output::note("note: an exemption never overrides an opt-out that is still active");
     }
-    match asked.caller.output {
+    match args.client_args.output {
         Output::Json | Output::Jsonl => output::json(&granted),
         Output::Text => output::line(format_args!(
             "recorded for {}: {} dated {}, exemption {}",
@@ -207,30 +208,30 @@ async fn grant(asked: Grant) -> Result<()> {
     }
 }
 
-/// The day on which a business relationship ended under the federal rule, if it already has.
-fn federal_end(ground: Ground, since: &str) -> Option<Date> {
-    let months = match ground {
-        Ground::Purchase => exemption::Months::default().purchase,
-        Ground::Inquiry => exemption::Months::default().inquiry,
-        Ground::Consent | Ground::ExpressConsent => return None,
+/// Returns the date on which an EBR expired under the federal rule, or `None` if it has not expired.
+fn federal_expiry(basis: BasisArg, since: &str) -> Option<Date> {
+    let months = match basis {
+        BasisArg::Purchase => exemption::RelationshipMonths::default().purchase,
+        BasisArg::Inquiry => exemption::RelationshipMonths::default().inquiry,
+        BasisArg::Consent | BasisArg::ExpressConsent => return None,
     };
-    let end = since.parse::<Date>().ok()?.checked_add(Span::new().months(months)).ok()?;
-    Some(end).filter(|end| *end <= Timestamp::now().to_zoned(TimeZone::UTC).date())
+    let expiry = since.parse::<Date>().ok()?.checked_add(Span::new().months(months)).ok()?;
+    Some(expiry).filter(|expiry| *expiry <= Timestamp::now().to_zoned(TimeZone::UTC).date())
 }
 
-async fn revoke(asked: Revoke) -> Result<()> {
+async fn revoke(args: RevokeArgs) -> Result<()> {
     let request = RevokeExemptionRequest {
-        phone_number: asked.number,
-        exemption_ids: asked.exemption,
-        reason: asked.reason,
-        revoked_by: asked.revoked_by,
-        request_id: asked.request_id,
+        phone_number: args.number,
+        exemption_ids: args.exemption,
+        reason: args.reason,
+        revoked_by: args.revoked_by,
+        request_id: args.request_id,
     };
-    let answer = client(&asked.caller)?.revoke_exemption(request).await;
-    let answer = answer.map_err(explain).context("failed to revoke the exemption")?;
-    crate::advice::notes(&answer.diagnostics, &answer.notes).iter().for_each(output::warning);
-    let (revoked, number) = (answer.revoked, answer.phone_number);
-    match asked.caller.output {
+    let response = connect(&args.client_args)?.revoke_exemption(request).await;
+    let response = response.map_err(user_error).context("failed to revoke the exemption")?;
+    crate::advice::notes(&response.diagnostics, &response.notes).iter().for_each(output::warning);
+    let (revoked, number) = (response.revoked, response.phone_number);
+    match args.client_args.output {
         Output::Json | Output::Jsonl => output::json(&json!({ "revoked": revoked, "phone_number": number })),
         Output::Text if revoked == 0 => output::line(format_args!(
             "{number} had no matching exemption; later imports cannot grant one dated on or before this revocation"
@@ -242,41 +243,45 @@ async fn revoke(asked: Revoke) -> Result<()> {
     }
 }
 
-async fn list(asked: List) -> Result<()> {
-    let request = ListExemptionsRequest { phone_number: asked.number };
-    let answer = client(&asked.caller)?.list_exemptions(request).await;
-    let answer = answer.map_err(explain).context("failed to list the exemptions")?;
-    let found = answer.exemptions;
-    match asked.caller.output {
+async fn list(args: ListArgs) -> Result<()> {
+    let request = ListExemptionsRequest { phone_number: args.number };
+    let response = connect(&args.client_args)?.list_exemptions(request).await;
+    let response = response.map_err(user_error).context("failed to list the exemptions")?;
+    let exemptions = response.exemptions;
+    match args.client_args.output {
         Output::Json | Output::Jsonl => output::list(
-            asked.caller.output,
-            &json!({ "phone_number": answer.phone_number, "exemptions": found }),
-            &found,
+            args.client_args.output,
+            &json!({ "phone_number": response.phone_number, "exemptions": exemptions }),
+            &exemptions,
         ),
-        Output::Text if found.is_empty() => output::line(format_args!("{} has no exemption", answer.phone_number)),
-        Output::Text => table(&found),
+        Output::Text if exemptions.is_empty() => {
+            output::line(format_args!("{} has no exemption", response.phone_number))
+        }
+        Output::Text => print_table(&exemptions),
     }
 }
 
-fn table(found: &[Exemption]) -> Result<()> {
-    let row = |one: &Exemption| {
-        let ended = one.removal.as_ref().map_or_else(
+fn print_table(exemptions: &[Exemption]) -> Result<()> {
+    let row = |exemption: &Exemption| {
+        let ended = exemption.removal.as_ref().map_or_else(
             || "-".to_owned(),
-            |removal| format!("{} {}: {}", removal.removed_at, plain(&removal.removed_by), plain(&removal.reason)),
+            |removal| {
+                format!("{} {}: {}", removal.removed_at, sanitize(&removal.removed_by), sanitize(&removal.reason))
+            },
         );
         vec![
-            one.phone_number.clone(),
-            one.exemption_id.clone(),
-            one.ground.clone(),
-            one.since.clone(),
-            plain(&one.expires_at),
-            plain(&one.brand),
-            plain(&one.source),
-            plain(&one.granted_by),
-            plain(&one.proof),
+            exemption.phone_number.clone(),
+            exemption.exemption_id.clone(),
+            exemption.ground.clone(),
+            exemption.since.clone(),
+            sanitize(&exemption.expires_at),
+            sanitize(&exemption.brand),
+            sanitize(&exemption.source),
+            sanitize(&exemption.granted_by),
+            sanitize(&exemption.proof),
             ended,
         ]
     };
-    let head = ["NUMBER", "EXEMPTION", "BASIS", "SINCE", "EXPIRES", "BRAND", "SOURCE", "BY", "PROOF", "ENDED"];
-    output::table(&head, &found.iter().map(row).collect::<Vec<_>>())
+    let header = ["NUMBER", "EXEMPTION", "BASIS", "SINCE", "EXPIRES", "BRAND", "SOURCE", "BY", "PROOF", "ENDED"];
+    output::table(&header, &exemptions.iter().map(row).collect::<Vec<_>>())
 }

@@ -1,4 +1,4 @@
-//! Exemptions found by what they say, and all of them in a file.
+//! `dnc exempt search` and `dnc exempt export`.
 
 use std::ops::ControlFlow;
 use std::path::PathBuf;
@@ -7,116 +7,118 @@ use std::process::ExitCode;
 use anyhow::{Context, Result};
 use dnc_client::Client;
 use dnc_files::spreadsheet::harmless;
-use dnc_optouts::file::replace::{ExemptionStore, pages};
+use dnc_optouts::file::replace::{ExemptionStore, for_each_page};
 use dnc_proto::v1::{
     BulkRevokeExemptionsRequest, Exemption, SearchExemptionsRequest, SearchExemptionsResponse, WriteOutcome,
 };
 use serde_json::{Value, json};
 
-use super::{Ground, table};
-use crate::args::{Caller, Output};
-use crate::encryption::Encryption;
-use crate::pages::{PAGE, Pages};
-use crate::{client, explain, output};
+use super::{BasisArg, print_table};
+use crate::args::{ClientArgs, Output};
+use crate::encryption::EncryptionArgs;
+use crate::pages::{PAGE_SIZE, PagingArgs};
+use crate::{connect, output, user_error};
 
 #[derive(clap::Args)]
-pub struct Search {
+pub struct ExemptSearchArgs {
     /// Only numbers that start with these digits: +4420, 1201, 201555.
     #[arg(long, value_name = "DIGITS", default_value = "")]
     prefix: String,
     #[command(flatten)]
-    of: Of,
+    filter: FilterArgs,
     /// Show ended exemptions, with the reason, instead of active ones.
     #[arg(long)]
     ended: bool,
     #[command(flatten)]
-    pages: Pages,
+    paging: PagingArgs,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
 #[derive(clap::Args)]
-pub struct Export {
+pub struct ExemptExportArgs {
     /// Output CSV file (default: standard output). It gets this name only when the export is complete.
     file: Option<PathBuf>,
     #[command(flatten)]
-    encryption: Encryption,
+    encryption: EncryptionArgs,
     #[command(flatten)]
-    of: Of,
+    filter: FilterArgs,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
-/// Which exemptions.
+/// The flags that select exemptions.
 #[derive(clap::Args)]
-struct Of {
+struct FilterArgs {
     /// Only exemptions from this source.
     #[arg(long, value_name = "NAME", default_value = "")]
     source: String,
     /// Only exemptions with this basis.
     #[arg(long, visible_alias = "basis", value_name = "BASIS", value_enum)]
-    ground: Option<Ground>,
+    ground: Option<BasisArg>,
 }
 
-// === impl Of ===
+// === impl FilterArgs ===
 
-impl Of {
-    fn question(self) -> SearchExemptionsRequest {
-        let ground = self.ground.map_or_else(String::new, |ground| ground.known().as_str().into());
-        SearchExemptionsRequest { source: self.source, ground, limit: PAGE, ..Default::default() }
+impl FilterArgs {
+    fn into_request(self) -> SearchExemptionsRequest {
+        let basis = self.ground.map_or_else(String::new, |basis| basis.to_basis().as_str().into());
+        SearchExemptionsRequest { source: self.source, ground: basis, limit: PAGE_SIZE, ..Default::default() }
     }
 }
 
-/// The exemptions of a client's tenant.
+/// Accesses the exemptions of a client's tenant through the API.
 pub struct RemoteExemptions<'a>(pub &'a Client);
 
 impl ExemptionStore for RemoteExemptions<'_> {
     async fn search(&self, request: SearchExemptionsRequest) -> Result<SearchExemptionsResponse> {
-        self.0.search_exemptions(request).await.map_err(explain)
+        self.0.search_exemptions(request).await.map_err(user_error)
     }
 
     async fn revoke(&self, request: BulkRevokeExemptionsRequest) -> Result<usize> {
-        let results = self.0.bulk_revoke_exemptions(request).await.map_err(explain)?.results;
+        let results = self.0.bulk_revoke_exemptions(request).await.map_err(user_error)?.results;
         Ok(results.iter().filter(|result| result.outcome() != WriteOutcome::Acknowledged).count())
     }
 }
 
-// === impl Search ===
+// === impl ExemptSearchArgs ===
 
-impl Search {
+impl ExemptSearchArgs {
     pub async fn run(self) -> Result<ExitCode> {
-        let client = client(&self.caller)?;
-        let question = SearchExemptionsRequest { prefix: self.prefix, ended: self.ended, ..self.of.question() };
-        let ask = async |limit, cursor| {
-            let page = client.search_exemptions(SearchExemptionsRequest { limit, cursor, ..question.clone() }).await?;
+        let client = connect(&self.client_args)?;
+        let request = SearchExemptionsRequest { prefix: self.prefix, ended: self.ended, ..self.filter.into_request() };
+        let fetch_page = async |limit, cursor| {
+            let page = client.search_exemptions(SearchExemptionsRequest { limit, cursor, ..request.clone() }).await?;
             Ok((page.exemptions, page.cursor))
         };
-        self.pages.show(self.caller.output, "exemptions", ask, table).await?;
+        self.paging.print(self.client_args.output, "exemptions", fetch_page, print_table).await?;
         Ok(ExitCode::SUCCESS)
     }
 }
 
-// === impl Export ===
+// === impl ExemptExportArgs ===
 
-impl Export {
+impl ExemptExportArgs {
     pub async fn run(self) -> Result<ExitCode> {
-        let client = client(&self.caller)?;
-        let mut out = self.encryption.create(self.file)?;
-        let mut text = csv::Writer::from_writer(Vec::new());
-        text.write_record(columns())?;
+        let client = connect(&self.client_args)?;
+        let mut out = self.encryption.create_writer(self.file)?;
+        let mut writer = csv::Writer::from_writer(Vec::new());
+        writer.write_record(columns())?;
         let mut count = 0;
-        let page = |found: Vec<Exemption>| {
-            count += found.len() as u64;
-            for one in &found {
-                text.write_record(cells(one)?)?;
+        let write_page = |exemptions: Vec<Exemption>| {
+            count += exemptions.len() as u64;
+            for exemption in &exemptions {
+                writer.write_record(cells(exemption)?)?;
             }
-            let full = std::mem::replace(&mut text, csv::Writer::from_writer(Vec::new()));
+            let full = std::mem::replace(&mut writer, csv::Writer::from_writer(Vec::new()));
             out.write(&full.into_inner().context("failed to write the exemptions")?)?;
             Ok(ControlFlow::Continue(()))
         };
-        pages(&RemoteExemptions(&client), self.of.question(), page).await.context("the export is incomplete")?;
+        for_each_page(&RemoteExemptions(&client), self.filter.into_request(), write_page)
+            .await
+            .context("the export is incomplete")?;
         let Some(path) = out.finish()? else { return Ok(ExitCode::SUCCESS) };
-        match self.caller.output {
+        match self.client_args.output {
             Output::Json | Output::Jsonl => {
                 output::json(&json!({ "file": path.display().to_string(), "exemptions": count }))?
             }
@@ -128,14 +130,15 @@ impl Export {
     }
 }
 
-/// All fields of an exemption that stands.
+/// Returns the CSV columns: all fields of an active exemption.
 fn columns() -> impl Iterator<Item = &'static str> {
     Exemption::FIELDS.iter().copied().filter(|name| *name != "removal")
 }
 
-/// An exemption as a row that no spreadsheet runs, and that `dnc exempt import` reads.
-fn cells(one: &Exemption) -> Result<Vec<String>> {
-    let fields = serde_json::to_value(one)?;
+/// Formats an exemption as a row that `dnc exempt import` can read. Text is escaped so that a spreadsheet does not run
+/// it as a formula.
+fn cells(exemption: &Exemption) -> Result<Vec<String>> {
+    let fields = serde_json::to_value(exemption)?;
     let cell = |name: &str| match &fields[name] {
         Value::String(text) if name == "phone_number" => text.clone(),
         Value::String(text) => harmless(text).into_owned(),
@@ -149,9 +152,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_row_has_the_number_as_it_is_and_texts_that_nothing_runs() {
-        let one = Exemption { phone_number: "+12015550100".into(), notes: "=1+1".into(), ..Exemption::default() };
-        let cells = cells(&one).unwrap();
+    fn row_escapes_formulas_but_not_the_phone_number() {
+        let exemption = Exemption { phone_number: "+12015550100".into(), notes: "=1+1".into(), ..Exemption::default() };
+        let cells = cells(&exemption).unwrap();
         assert_eq!(cells.len(), columns().count());
         assert!(cells.contains(&"+12015550100".to_owned()) && cells.contains(&"'=1+1".to_owned()), "{cells:?}");
     }

@@ -1,4 +1,5 @@
-//! `dnc policy`: the settings, rules and closures of calling hours and consent.
+//! `dnc policy`: manages the calling hours and consent policies: their settings, rules and closures (periods in which a
+//! state or country may not be called).
 
 mod show;
 
@@ -10,8 +11,8 @@ use dnc_core::scope_name;
 use dnc_proto::v1::{self, PoliciesPatch};
 
 pub use self::show::warnings;
-use super::{client, explain};
-use crate::args::{Caller, Output};
+use super::{connect, user_error};
+use crate::args::{ClientArgs, Output};
 use crate::output;
 
 /// Arguments of `dnc policy`.
@@ -21,9 +22,9 @@ pub struct PolicyArgs {
     command: Command,
 }
 
-/// The flags that say how calls are made.
+/// The flags that describe how calls are made.
 #[derive(clap::Args, Clone)]
-pub struct CallKind {
+pub struct CallKindArgs {
     /// voice or text.
     #[arg(long, value_name = "NAME", default_value = "")]
     channel: String,
@@ -35,9 +36,9 @@ pub struct CallKind {
     technology: String,
 }
 
-/// The flags that say where the called party is.
+/// The flags that locate the called party.
 #[derive(clap::Args, Clone)]
-pub struct PartyAddress {
+pub struct PartyAddressArgs {
     /// The called party's state or province, for calling hours. By default, the number's first six digits decide.
     #[arg(long, value_name = "STATE", default_value = "")]
     pub state: String,
@@ -51,7 +52,7 @@ pub struct PartyAddress {
 
 /// The flags of a new rule.
 #[derive(clap::Args)]
-struct NewRule {
+struct NewRuleArgs {
     /// The law or company policy behind the rule.
     #[arg(long, value_name = "TEXT")]
     citation: String,
@@ -62,17 +63,17 @@ struct NewRule {
     #[arg(long)]
     global: bool,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
 #[derive(clap::Subcommand)]
 enum Command {
     /// Show the modes, the defaults, and the rules and closures that were added.
-    Show(Caller),
+    Show(ClientArgs),
     /// Show all rules with their citations, including the built-in ones.
-    Rules(Caller),
+    Rules(ClientArgs),
     /// Show the legal holidays of the next 12 months, in the states that restrict calls on them.
-    Holidays(Caller),
+    Holidays(ClientArgs),
     /// Set the mode of a policy: off, report (warn) or enforce (return UNKNOWN instead of CLEAR).
     #[command(group = clap::ArgGroup::new("modes").required(true).multiple(true))]
     Set {
@@ -83,13 +84,13 @@ enum Command {
         #[arg(long, value_name = "MODE", group = "modes", value_parser = ["off", "report", "enforce"])]
         consent: Option<String>,
         #[command(flatten)]
-        caller: Caller,
+        client_args: ClientArgs,
     },
     /// Set the channel, purpose or technology of calls that name none. A campaign's missing default is the tenant's, and what
     /// has no default takes the strictest reading.
     Defaults {
         #[command(flatten)]
-        kind: CallKind,
+        kind: CallKindArgs,
         /// Set the defaults of this campaign instead of the tenant's.
         #[arg(long, value_name = "NAME", default_value = "")]
         campaign: String,
@@ -97,7 +98,7 @@ enum Command {
         #[arg(long, conflicts_with_all = ["channel", "purpose", "technology"])]
         clear: bool,
         #[command(flatten)]
-        caller: Caller,
+        client_args: ClientArgs,
     },
     /// Add calling hours for a country or state. A window is a local time range such as 09:00-20:00, or `closed`.
     AddHours {
@@ -119,7 +120,7 @@ enum Command {
         #[arg(long)]
         automated_only: bool,
         #[command(flatten)]
-        rule: NewRule,
+        rule: NewRuleArgs,
     },
     /// Add a rule for the consent that a kind of call needs.
     AddConsent {
@@ -135,7 +136,7 @@ enum Command {
         #[arg(long, value_name = "NAME")]
         line_type: String,
         #[command(flatten)]
-        rule: NewRule,
+        rule: NewRuleArgs,
     },
     /// Close a state or country to calls, as in a declared emergency.
     Close {
@@ -154,7 +155,7 @@ enum Command {
         #[arg(long)]
         global: bool,
         #[command(flatten)]
-        caller: Caller,
+        client_args: ClientArgs,
     },
     /// Remove a rule or closure that was added.
     Remove {
@@ -164,44 +165,50 @@ enum Command {
         #[arg(long)]
         global: bool,
         #[command(flatten)]
-        caller: Caller,
+        client_args: ClientArgs,
     },
 }
 
-impl CallKind {
-    /// As the options of a request.
+impl CallKindArgs {
+    /// Converts the flags to request options.
     pub fn options(&self) -> v1::CallOptions {
         let Self { channel, purpose, technology } = self.clone();
         v1::CallOptions { channel, purpose, technology, ..v1::CallOptions::default() }
     }
 
-    /// The same with an address.
-    pub fn options_with(&self, address: &PartyAddress) -> v1::CallOptions {
-        let PartyAddress { state, zip, time_zone } = address.clone();
+    /// Converts the flags and the called party's address to request options.
+    pub fn options_with(&self, address: &PartyAddressArgs) -> v1::CallOptions {
+        let PartyAddressArgs { state, zip, time_zone } = address.clone();
         v1::CallOptions { state, zip, time_zone, ..self.options() }
     }
 }
 
 /// Runs the command.
-pub fn run(args: PolicyArgs) -> crate::Run {
+pub fn run(args: PolicyArgs) -> crate::CommandFuture {
     Box::pin(async move {
-        let none = PoliciesPatch::default();
-        let (patch, caller) = match args.command {
-            Command::Show(caller) => return print(&caller, &read(&client(&caller)?).await?, show::settings),
-            Command::Rules(caller) => return print(&caller, &read(&client(&caller)?).await?, show::rules),
-            Command::Holidays(caller) => return print(&caller, &read(&client(&caller)?).await?, show::holidays),
-            Command::Set { hours, consent, caller } => (
-                PoliciesPatch { hours: hours.unwrap_or_default(), consent: consent.unwrap_or_default(), ..none },
-                caller,
+        let empty = PoliciesPatch::default();
+        let (patch, client_args) = match args.command {
+            Command::Show(client_args) => {
+                return print(&client_args, &fetch_policies(&connect(&client_args)?).await?, show::settings);
+            }
+            Command::Rules(client_args) => {
+                return print(&client_args, &fetch_policies(&connect(&client_args)?).await?, show::rules);
+            }
+            Command::Holidays(client_args) => {
+                return print(&client_args, &fetch_policies(&connect(&client_args)?).await?, show::holidays);
+            }
+            Command::Set { hours, consent, client_args } => (
+                PoliciesPatch { hours: hours.unwrap_or_default(), consent: consent.unwrap_or_default(), ..empty },
+                client_args,
             ),
-            Command::Defaults { kind, campaign, clear, caller } => {
+            Command::Defaults { kind, campaign, clear, client_args } => {
                 ensure!(
                     clear || kind.options() != v1::CallOptions::default(),
                     "specify --channel, --purpose or --technology, or --clear"
                 );
-                // The API replaces all three.
-                let known = read(&client(&caller)?).await?.defaults.into_iter();
-                let old = known
+                // The API replaces all 3 defaults together, so resend the current value of each one that is not given.
+                let existing = fetch_policies(&connect(&client_args)?).await?.defaults.into_iter();
+                let old = existing
                     .rev()
                     .find(|it| !clear && scope_name::key(&it.campaign) == scope_name::key(&campaign))
                     .unwrap_or_default();
@@ -211,13 +218,13 @@ pub fn run(args: PolicyArgs) -> crate::Run {
                 (
                     PoliciesPatch {
                         defaults: vec![v1::CallDefaults { campaign, channel, purpose, technology }],
-                        ..none
+                        ..empty
                     },
-                    caller,
+                    client_args,
                 )
             }
             Command::AddHours { place, weekdays, saturday, sunday, holidays, automated_only, rule } => {
-                let NewRule { citation, effective, global, caller } = rule;
+                let NewRuleArgs { citation, effective, global, client_args } = rule;
                 let rule = v1::HoursRule {
                     place,
                     effective,
@@ -229,14 +236,14 @@ pub fn run(args: PolicyArgs) -> crate::Run {
                     citation,
                     ..Default::default()
                 };
-                (PoliciesPatch { add_hours_rules: vec![rule], global, ..none }, caller)
+                (PoliciesPatch { add_hours_rules: vec![rule], global, ..empty }, client_args)
             }
             Command::AddConsent {
                 required,
                 purpose,
                 technology,
                 line_type,
-                rule: NewRule { citation, effective, global, caller },
+                rule: NewRuleArgs { citation, effective, global, client_args },
             } => {
                 let rule = v1::ConsentRule {
                     effective,
@@ -247,36 +254,43 @@ pub fn run(args: PolicyArgs) -> crate::Run {
                     citation,
                     ..Default::default()
                 };
-                (PoliciesPatch { add_consent_rules: vec![rule], global, ..none }, caller)
+                (PoliciesPatch { add_consent_rules: vec![rule], global, ..empty }, client_args)
             }
-            Command::Close { place, reason, start, end, global, caller } => {
+            Command::Close { place, reason, start, end, global, client_args } => {
                 let closure = v1::Closure { place, start, end, reason, ..Default::default() };
-                (PoliciesPatch { add_closures: vec![closure], global, ..none }, caller)
+                (PoliciesPatch { add_closures: vec![closure], global, ..empty }, client_args)
             }
-            Command::Remove { id, global, caller } => {
-                // The router ignores an unknown ID, so that it can be retried.
-                match (show::source_of(&read(&client(&caller)?).await?, &id), global) {
+            Command::Remove { id, global, client_args } => {
+                // Check the ID here: the router ignores an unknown one, to make removal idempotent.
+                match (show::source_of(&fetch_policies(&connect(&client_args)?).await?, &id), global) {
                     (None, _) => bail!("there is no such rule or closure; `dnc policy show` lists them"),
                     (Some("global"), false) => bail!("this one applies to all tenants; pass --global to remove it"),
                     (Some("tenant"), true) => bail!("this one is the tenant's own; remove it without --global"),
-                    _ => (PoliciesPatch { remove: vec![id], global, ..none }, caller),
+                    _ => (PoliciesPatch { remove: vec![id], global, ..empty }, client_args),
                 }
             }
         };
-        let policies =
-            client(&caller)?.patch_policies(patch).await.map_err(explain).context("failed to change the policies")?;
-        print(&caller, &policies, show::settings)
+        let policies = connect(&client_args)?
+            .patch_policies(patch)
+            .await
+            .map_err(user_error)
+            .context("failed to change the policies")?;
+        print(&client_args, &policies, show::settings)
     })
 }
 
-async fn read(client: &Client) -> Result<v1::Policies> {
-    client.get_policies().await.map_err(explain).context("failed to read the policies")
+async fn fetch_policies(client: &Client) -> Result<v1::Policies> {
+    client.get_policies().await.map_err(user_error).context("failed to read the policies")
 }
 
-fn print(caller: &Caller, policies: &v1::Policies, text: fn(&v1::Policies) -> Result<()>) -> Result<ExitCode> {
-    match caller.output {
+fn print(
+    client_args: &ClientArgs,
+    policies: &v1::Policies,
+    print_text: fn(&v1::Policies) -> Result<()>,
+) -> Result<ExitCode> {
+    match client_args.output {
         Output::Json | Output::Jsonl => output::json(policies),
-        Output::Text => text(policies),
+        Output::Text => print_text(policies),
     }?;
     Ok(ExitCode::SUCCESS)
 }

@@ -1,47 +1,50 @@
-//! `dnc registry lookup`: one number, asked of the place where a registry's list comes from.
+//! `dnc registry lookup`: looks up one number at the provider of a registry's list.
 
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 
-use super::explain;
-use crate::args::{Caller, Output};
+use super::user_error;
+use crate::args::{ClientArgs, Output};
 use crate::output;
 
-/// Exit code if the origin and this cluster differ.
-const DIFFER: u8 = 1;
+/// The exit code when the provider and this cluster disagree.
+const EXIT_MISMATCH: u8 = 1;
 
 /// Arguments of `dnc registry lookup`.
 #[derive(clap::Args)]
-pub struct Lookup {
+pub struct LookupArgs {
     /// Registry name or ID.
     registry: String,
     /// Phone number.
     number: String,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
-/// Asks both, and shows what they say.
-pub async fn run(asked: Lookup) -> Result<ExitCode> {
-    let client = super::super::client(&asked.caller)?;
-    let answer =
-        client.lookup(&asked.registry, &asked.number).await.map_err(explain).context("failed to look up the number")?;
-    match asked.caller.output {
-        Output::Json | Output::Jsonl => output::json(&answer)?,
+/// Prints the results from the provider and from the imported list.
+pub async fn run(args: LookupArgs) -> Result<ExitCode> {
+    let client = super::super::connect(&args.client_args)?;
+    let response = client
+        .lookup(&args.registry, &args.number)
+        .await
+        .map_err(user_error)
+        .context("failed to look up the number")?;
+    match args.client_args.output {
+        Output::Json | Output::Jsonl => output::json(&response)?,
         Output::Text => {
-            let origin = if answer.origin_listed { "listed" } else { "not listed" };
-            let here = answer.here.replace('_', " ");
-            let both = match answer.agree {
+            let provider_status = if response.origin_listed { "listed" } else { "not listed" };
+            let local_status = response.here.replace('_', " ");
+            let comparison = match response.agree {
                 Some(true) => "the results match",
                 Some(false) => "the results differ, so the imported list may be out of date",
                 None => "nothing to compare",
             };
             output::line(format_args!(
-                "{}: {origin} at the provider of {}, {here} in this cluster: {both}",
-                answer.phone_number, answer.registry
+                "{}: {provider_status} at the provider of {}, {local_status} in this cluster: {comparison}",
+                response.phone_number, response.registry
             ))?;
         }
     }
-    Ok(if answer.agree == Some(false) { ExitCode::from(DIFFER) } else { ExitCode::SUCCESS })
+    Ok(if response.agree == Some(false) { ExitCode::from(EXIT_MISMATCH) } else { ExitCode::SUCCESS })
 }

@@ -1,4 +1,5 @@
-//! `dnc registry`: the sources of numbers, and what they cover. `settings` reads what can be set about one.
+//! `dnc registry`: manages registries, which are the sources of listed numbers. `settings` has the flags for a
+//! registry's settings.
 
 mod lookup;
 mod settings;
@@ -12,50 +13,50 @@ use dnc_proto::v1::{CreateRegistryRequest, Registry, RegistrySettings, UpdateReg
 
 pub use self::settings::FileFlags;
 use self::settings::SettingFlags;
-use super::explain;
-use crate::args::{Caller, Output};
+use super::user_error;
+use crate::args::{ClientArgs, Output};
 use crate::output;
 
 /// Arguments of `dnc registry`.
 #[derive(clap::Args)]
 pub struct RegistryArgs {
     #[command(subcommand)]
-    act: Act,
+    command: RegistryCommand,
 }
 
 #[derive(Subcommand)]
-enum Act {
+enum RegistryCommand {
     /// List all registries with their size, coverage and days until they are stale.
     List {
         #[command(flatten)]
-        caller: Caller,
+        client_args: ClientArgs,
     },
     /// Show a registry's settings, versions and last sync.
-    Show(Named),
+    Show(RegistryNameArgs),
     /// Create a registry. Running it again with the same values changes nothing.
-    Create(Box<Create>),
+    Create(Box<CreateArgs>),
     /// Change a registry's settings.
-    Update(Box<Update>),
+    Update(Box<UpdateArgs>),
     /// Retire a registry. Fails while a tenant requires it, or while it contains opt-outs.
-    Retire(Named),
+    Retire(RegistryNameArgs),
     #[command(flatten)]
-    Versions(super::versions::Act),
+    Versions(super::versions::VersionCommand),
     /// Look up a number at the registry's provider, and compare the result with the imported list.
     ///
     /// Exit code 0: the results match, or there is nothing to compare. 1: they differ. 2: the lookup failed.
-    Lookup(lookup::Lookup),
+    Lookup(lookup::LookupArgs),
 }
 
 #[derive(clap::Args)]
-struct Named {
+struct RegistryNameArgs {
     /// Registry name or ID.
     registry: String,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
 #[derive(clap::Args)]
-struct Create {
+struct CreateArgs {
     /// Registry name: lowercase letters, digits, '-', '_' and '.'.
     name: String,
     /// Registry type: federal (such as the National DNC Registry), state, internal (opt-outs), litigation, wireless or
@@ -68,11 +69,11 @@ struct Create {
     #[command(flatten)]
     settings: SettingFlags,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
 #[derive(clap::Args)]
-struct Update {
+struct UpdateArgs {
     /// Registry name or ID.
     registry: String,
     /// Fail if the registry has changed since this edition (resource version). By default, no edition is checked.
@@ -87,107 +88,108 @@ struct Update {
     #[command(flatten)]
     settings: SettingFlags,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
-/// Does what was asked.
-pub fn run(asked: RegistryArgs) -> crate::Run {
+/// Runs the subcommand.
+pub fn run(args: RegistryArgs) -> crate::CommandFuture {
     Box::pin(async move {
-        match asked.act {
-            Act::List { caller } => list(&caller).await?,
-            Act::Show(asked) => {
-                let client = super::client(&asked.caller)?;
-                let found = client
-                    .get_registry(&asked.registry)
+        match args.command {
+            RegistryCommand::List { client_args } => list(&client_args).await?,
+            RegistryCommand::Show(args) => {
+                let client = super::connect(&args.client_args)?;
+                let registry = client
+                    .get_registry(&args.registry)
                     .await
-                    .map_err(explain)
+                    .map_err(user_error)
                     .context("failed to read the registry")?;
-                show(&found, asked.caller.output)?;
+                print_details(&registry, args.client_args.output)?;
             }
-            Act::Lookup(asked) => return lookup::run(asked).await,
-            Act::Create(create) => self::create(*create).await?,
-            Act::Update(update) => self::update(*update).await?,
-            Act::Retire(asked) => {
-                let client = super::client(&asked.caller)?;
-                let retired = client.retire_registry(&asked.registry).await.map_err(explain);
-                tell(&retired.context("failed to retire the registry")?, asked.caller.output)?;
+            RegistryCommand::Lookup(args) => return lookup::run(args).await,
+            RegistryCommand::Create(create) => self::create(*create).await?,
+            RegistryCommand::Update(update) => self::update(*update).await?,
+            RegistryCommand::Retire(args) => {
+                let client = super::connect(&args.client_args)?;
+                let retired = client.retire_registry(&args.registry).await.map_err(user_error);
+                print_summary(&retired.context("failed to retire the registry")?, args.client_args.output)?;
             }
-            Act::Versions(act) => return super::versions::run(act).await,
+            RegistryCommand::Versions(command) => return super::versions::run(command).await,
         }
         Ok(ExitCode::SUCCESS)
     })
 }
 
-async fn list(caller: &Caller) -> Result<()> {
-    let client = super::client(caller)?;
-    let answer = client.list_registries().await.map_err(explain).context("failed to list the registries")?;
-    match caller.output {
-        Output::Json | Output::Jsonl => output::list(caller.output, &answer, &answer.registries),
-        Output::Text => table::all(&answer.registries),
+async fn list(client_args: &ClientArgs) -> Result<()> {
+    let client = super::connect(client_args)?;
+    let response = client.list_registries().await.map_err(user_error).context("failed to list the registries")?;
+    match client_args.output {
+        Output::Json | Output::Jsonl => output::list(client_args.output, &response, &response.registries),
+        Output::Text => table::print_list(&response.registries),
     }
 }
 
-async fn create(asked: Create) -> Result<()> {
-    let client = super::client(&asked.caller)?;
-    let waivers = asked.settings.waives().then(|| asked.settings.waivers(Waivers::default()));
-    let mut settings = RegistrySettings { waivers, ..asked.settings.read()? };
-    if settings.jurisdiction.is_none() && asked.kind == "state" {
+async fn create(args: CreateArgs) -> Result<()> {
+    let client = super::connect(&args.client_args)?;
+    let waivers = args.settings.changes_waivers().then(|| args.settings.apply_waivers(Waivers::default()));
+    let mut settings = RegistrySettings { waivers, ..args.settings.into_settings()? };
+    if settings.jurisdiction.is_none() && args.kind == "state" {
         output::warning(format_args!(
             "this registry has no state, so that state's numbers can be CLEAR without its list; \
              set it with `dnc registry update {} --jurisdiction STATE`",
-            asked.name
+            args.name
         ));
     }
     settings.jurisdiction.get_or_insert_with(|| "US".into());
-    if asked.caller.tenant.is_some() && asked.owner.is_empty() {
+    if args.client_args.tenant.is_some() && args.owner.is_empty() {
         output::warning("--tenant does not apply here: the registry is shared by all tenants unless you pass --owner");
     }
     let request = CreateRegistryRequest {
-        name: asked.name,
-        r#type: asked.kind,
-        owner: asked.owner,
+        name: args.name,
+        r#type: args.kind,
+        owner: args.owner,
         settings: Some(settings),
         ..CreateRegistryRequest::default()
     };
-    let made = client.create_registry(request).await.map_err(explain).context("failed to create the registry")?;
-    tell(&made, asked.caller.output)
+    let created = client.create_registry(request).await.map_err(user_error).context("failed to create the registry")?;
+    print_summary(&created, args.client_args.output)
 }
 
-async fn update(asked: Update) -> Result<()> {
-    let client = super::client(&asked.caller)?;
-    let (registry, mut edition, replace) = (asked.registry, asked.edition, asked.replace);
+async fn update(args: UpdateArgs) -> Result<()> {
+    let client = super::connect(&args.client_args)?;
+    let (registry, mut edition, replace) = (args.registry, args.edition, args.replace);
     let mut waivers = None;
-    if asked.settings.waives() {
-        // Those of before stay as they are now, and must still be so when this arrives.
-        let now = client.get_registry(&registry).await.map_err(explain).context("failed to read the registry")?;
-        edition = if edition == 0 { now.edition } else { edition };
-        let before = now.settings.and_then(|settings| settings.waivers).filter(|_| !replace);
-        waivers = Some(asked.settings.waivers(before.unwrap_or_default()));
+    if args.settings.changes_waivers() {
+        // Keep the existing waivers. Sending the edition (resource version) that was read detects a concurrent change.
+        let current =
+            client.get_registry(&registry).await.map_err(user_error).context("failed to read the registry")?;
+        edition = if edition == 0 { current.edition } else { edition };
+        let existing = current.settings.and_then(|settings| settings.waivers).filter(|_| !replace);
+        waivers = Some(args.settings.apply_waivers(existing.unwrap_or_default()));
     }
-    let settings = RegistrySettings { waivers, ..asked.settings.read()? };
-    let is_given = replace || asked.renew_key || settings != RegistrySettings::default();
-    ensure!(is_given, "no settings to change; see `dnc registry update --help`");
+    let settings = RegistrySettings { waivers, ..args.settings.into_settings()? };
+    let has_changes = replace || args.renew_key || settings != RegistrySettings::default();
+    ensure!(has_changes, "no settings to change; see `dnc registry update --help`");
     let request = UpdateRegistryRequest { registry, edition, settings: Some(settings), replace };
-    let changed = client.update_registry(request).await.map_err(explain).context("failed to update the registry")?;
-    tell(&changed, asked.caller.output)
+    let updated = client.update_registry(request).await.map_err(user_error).context("failed to update the registry")?;
+    print_summary(&updated, args.client_args.output)
 }
 
-/// One line about a registry that was changed.
-fn tell(registry: &Registry, how: Output) -> Result<()> {
-    match how {
+/// Prints a one-row summary of a changed registry.
+fn print_summary(registry: &Registry, format: Output) -> Result<()> {
+    match format {
         Output::Json | Output::Jsonl => output::json(registry),
         Output::Text => {
-            table::all(std::slice::from_ref(registry))?;
+            table::print_list(std::slice::from_ref(registry))?;
             crate::advice::notes(&registry.diagnostics, &registry.notes).iter().for_each(output::note);
             Ok(())
         }
     }
 }
 
-/// All about a registry.
-fn show(registry: &Registry, how: Output) -> Result<()> {
-    match how {
+/// Prints a registry with its settings and versions.
+fn print_details(registry: &Registry, format: Output) -> Result<()> {
+    match format {
         Output::Json | Output::Jsonl => output::json(registry),
-        Output::Text => table::whole(registry),
+        Output::Text => table::print_details(registry),
     }
 }

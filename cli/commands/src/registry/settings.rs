@@ -1,5 +1,6 @@
-//! What can be set about a registry, as flags. A provider's key is read from a file or from standard input: a flag's value
-//! is seen by everybody on the machine.
+//! The flags for a registry's settings.
+//!
+//! A provider's API key is read from a file or stdin, because every user of the machine can see command-line arguments.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -7,10 +8,10 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, ensure};
 use dnc_proto::v1::{Percent, RegistrySettings, Schedule, Waiver, Waivers};
 
-/// Most bytes of a key or of a mapping.
-const MAX_FILE: u64 = 16 << 10;
+/// Limits the size of an API key or mapping file.
+const MAX_FILE_BYTES: u64 = 16 << 10;
 
-/// What a registry's files say by their names, and what they cover.
+/// The flags that describe the names and coverage of a registry's files.
 #[derive(clap::Args, Clone, Default)]
 pub struct FileFlags {
     /// File name pattern, for names that contain the list's date or area code: tx_{date}.zip,
@@ -23,7 +24,7 @@ pub struct FileFlags {
     covers: Option<String>,
 }
 
-/// Settings of a registry; those that are not given stay as they are, or take their defaults.
+/// The settings of a registry. An omitted flag keeps the current value, or uses the default.
 #[derive(clap::Args, Default)]
 pub struct SettingFlags {
     /// Country or state that the registry's lists cover: US, CA, TX (default for a new registry: US).
@@ -39,10 +40,10 @@ pub struct SettingFlags {
     #[arg(long, value_name = "N")]
     keep_versions: Option<u32>,
     /// Largest percentage of a list or area code that an import may remove without being forced (default: 20).
-    #[arg(long, visible_alias = "max-shrink", value_name = "PERCENT|none", value_parser = percent)]
+    #[arg(long, visible_alias = "max-shrink", value_name = "PERCENT|none", value_parser = parse_percent)]
     guard_shrink: Option<Percent>,
     /// Largest percentage by which an import may grow a list or area code without being forced (default: 100).
-    #[arg(long, visible_alias = "max-growth", value_name = "PERCENT|none", value_parser = percent)]
+    #[arg(long, visible_alias = "max-growth", value_name = "PERCENT|none", value_parser = parse_percent)]
     guard_growth: Option<Percent>,
     /// Months for which a purchase exempts a number as an established business relationship, or EBR (default: 18, or
     /// the jurisdiction's default).
@@ -117,40 +118,40 @@ pub struct SettingFlags {
 // === impl FileFlags ===
 
 impl FileFlags {
-    /// As a change of a registry, if there is any.
-    pub fn change(self) -> Option<RegistrySettings> {
+    /// Converts the flags to a settings update, or `None` if neither is set.
+    pub fn into_update(self) -> Option<RegistrySettings> {
         let Self { file_names, covers } = self;
-        let given = file_names.is_some() || covers.is_some();
-        given.then(|| RegistrySettings { file_names, covers, ..RegistrySettings::default() })
+        let is_set = file_names.is_some() || covers.is_some();
+        is_set.then(|| RegistrySettings { file_names, covers, ..RegistrySettings::default() })
     }
 }
 
 // === impl SettingFlags ===
 
 impl SettingFlags {
-    /// Whether they change what is waived: then it must be known what was waived before.
-    pub fn waives(&self) -> bool {
+    /// Whether the flags change the coverage waivers. If so, an update needs the existing ones.
+    pub fn changes_waivers(&self) -> bool {
         !self.waive.is_empty() || !self.unwaive.is_empty()
     }
 
-    /// What is waived from here on.
-    pub fn waivers(&self, before: Waivers) -> Waivers {
+    /// Returns the waivers that result from applying `--unwaive` and `--waive` to `existing`.
+    pub fn apply_waivers(&self, existing: Waivers) -> Waivers {
         let is_all = |areas: &[String]| areas.iter().any(|area| area == "all");
-        let Waivers { mut waivers } = before;
+        let Waivers { mut waivers } = existing;
         if is_all(&self.unwaive) {
             waivers.clear();
         }
         waivers.iter_mut().for_each(|waiver| waiver.except.extend_from_slice(&self.unwaive));
-        if let Some(because) = &self.because {
+        if let Some(reason) = &self.because {
             let all = is_all(&self.waive);
             let areas = if all { Vec::new() } else { self.waive.clone() };
-            waivers.push(Waiver { all, areas, except: Vec::new(), because: because.clone() });
+            waivers.push(Waiver { all, areas, except: Vec::new(), because: reason.clone() });
         }
         Waivers { waivers }
     }
 
-    /// What the flags give, with the files that they name. What they say of waivers is [`Self::waivers`].
-    pub fn read(self) -> Result<RegistrySettings> {
+    /// Builds the settings, and reads the files that the flags refer to. Waivers are left to [`Self::apply_waivers`].
+    pub fn into_settings(self) -> Result<RegistrySettings> {
         let schedule = self.schedule.map(|cron| match cron.as_str() {
             "none" | "" => Schedule::default(),
             _ => Schedule { cron, time_zone: self.time_zone.unwrap_or_else(|| "America/New_York".into()) },
@@ -165,14 +166,14 @@ impl SettingFlags {
             purchase_months: self.purchase_months,
             inquiry_months: self.inquiry_months,
             format: self.format,
-            mapping: self.mapping.map(|file| mapping(&file)).transpose()?,
+            mapping: self.mapping.map(|file| read_mapping(&file)).transpose()?,
             csv_column: self.csv_column,
             default_country: self.default_country,
             national_digits: self.national_digits,
             url: self.url,
             lookup_url: self.lookup_url,
             api_key: match self.api_key_file {
-                Some(file) => Some(key(&file)?),
+                Some(file) => Some(read_api_key(&file)?),
                 None => self.remove_api_key.then(String::new),
             },
             schedule,
@@ -188,7 +189,7 @@ impl SettingFlags {
     }
 }
 
-fn percent(text: &str) -> Result<Percent, String> {
+fn parse_percent(text: &str) -> Result<Percent, String> {
     let limit = match text {
         "none" => None,
         _ => Some(text.trim_end_matches('%').parse().map_err(|_| "expected a percentage or `none`".to_owned())?),
@@ -196,31 +197,32 @@ fn percent(text: &str) -> Result<Percent, String> {
     Ok(Percent { limit })
 }
 
-fn mapping(file: &Path) -> Result<String> {
+fn read_mapping(file: &Path) -> Result<String> {
     if file.as_os_str().is_empty() {
         return Ok(String::new());
     }
-    let open = std::fs::File::open(file).with_context(|| format!("cannot read the mapping file {}", file.display()))?;
-    limited(open).with_context(|| format!("cannot read the mapping file {}", file.display()))
+    let reader =
+        std::fs::File::open(file).with_context(|| format!("cannot read the mapping file {}", file.display()))?;
+    read_limited(reader).with_context(|| format!("cannot read the mapping file {}", file.display()))
 }
 
-fn key(file: &Path) -> Result<String> {
-    let shown = file.display();
+fn read_api_key(file: &Path) -> Result<String> {
+    let path = file.display();
     let text = if file == Path::new("-") {
-        limited(std::io::stdin().lock()).context("cannot read the key from standard input")?
+        read_limited(std::io::stdin().lock()).context("cannot read the key from standard input")?
     } else {
-        let open = std::fs::File::open(file).with_context(|| format!("cannot read the key file {shown}"))?;
-        limited(open).with_context(|| format!("cannot read the key file {shown}"))?
+        let reader = std::fs::File::open(file).with_context(|| format!("cannot read the key file {path}"))?;
+        read_limited(reader).with_context(|| format!("cannot read the key file {path}"))?
     };
     let key = text.trim();
-    ensure!(!key.is_empty(), "the key file {shown} is empty; to delete the stored key, use --remove-api-key");
+    ensure!(!key.is_empty(), "the key file {path} is empty; to delete the stored key, use --remove-api-key");
     Ok(key.to_owned())
 }
 
-fn limited(from: impl Read) -> Result<String> {
+fn read_limited(reader: impl Read) -> Result<String> {
     let mut text = String::new();
-    from.take(MAX_FILE + 1).read_to_string(&mut text)?;
-    ensure!(text.len() as u64 <= MAX_FILE, "the content is longer than {MAX_FILE} bytes");
+    reader.take(MAX_FILE_BYTES + 1).read_to_string(&mut text)?;
+    ensure!(text.len() as u64 <= MAX_FILE_BYTES, "the content is longer than {MAX_FILE_BYTES} bytes");
     Ok(text)
 }
 
@@ -229,43 +231,43 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_read_from_a_file_and_an_empty_one_is_refused() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("key");
+    fn reads_api_key_from_file_and_rejects_empty_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("key");
         std::fs::write(&file, "hush\n").unwrap();
         let flags = SettingFlags { api_key_file: Some(file.clone()), ..SettingFlags::default() };
-        assert_eq!(flags.read().unwrap().api_key.as_deref(), Some("hush"));
+        assert_eq!(flags.into_settings().unwrap().api_key.as_deref(), Some("hush"));
         std::fs::write(&file, "\n").unwrap();
         let flags = SettingFlags { api_key_file: Some(file), ..SettingFlags::default() };
-        assert!(flags.read().unwrap_err().to_string().contains("--remove-api-key"));
+        assert!(flags.into_settings().unwrap_err().to_string().contains("--remove-api-key"));
         let flags = SettingFlags { remove_api_key: true, ..SettingFlags::default() };
-        assert_eq!(flags.read().unwrap().api_key.as_deref(), Some(""));
+        assert_eq!(flags.into_settings().unwrap().api_key.as_deref(), Some(""));
     }
 
     #[test]
-    fn waivers_are_added_to_those_that_are_there_and_taken_back_by_area() {
+    fn waivers_accumulate_and_are_removed_by_area() {
         let flags = |waive: &[&str], unwaive: &[&str]| SettingFlags {
             waive: waive.iter().map(|area| area.to_string()).collect(),
             because: (!waive.is_empty()).then(|| "no calls there".into()),
             unwaive: unwaive.iter().map(|area| area.to_string()).collect(),
             ..SettingFlags::default()
         };
-        assert!(!SettingFlags::default().waives());
-        let one = flags(&["202", "tx"], &[]).waivers(Waivers::default());
-        assert_eq!(one.waivers[0].areas, ["202", "tx"]);
-        let two = flags(&["all"], &["202"]).waivers(one);
-        assert_eq!((two.waivers.len(), &two.waivers[0].except[..]), (2, &["202".to_owned()][..]));
-        assert!(two.waivers[1].all && two.waivers[1].except.is_empty());
-        assert_eq!(flags(&[], &["all"]).waivers(two), Waivers::default());
+        assert!(!SettingFlags::default().changes_waivers());
+        let first = flags(&["202", "tx"], &[]).apply_waivers(Waivers::default());
+        assert_eq!(first.waivers[0].areas, ["202", "tx"]);
+        let second = flags(&["all"], &["202"]).apply_waivers(first);
+        assert_eq!((second.waivers.len(), &second.waivers[0].except[..]), (2, &["202".to_owned()][..]));
+        assert!(second.waivers[1].all && second.waivers[1].except.is_empty());
+        assert_eq!(flags(&[], &["all"]).apply_waivers(second), Waivers::default());
     }
 
     #[test]
-    fn nothing_given_is_nothing_given() {
-        assert_eq!(SettingFlags::default().read().unwrap(), RegistrySettings::default());
-        assert_eq!(percent("none"), Ok(Percent { limit: None }));
-        assert_eq!(percent("20%"), Ok(Percent { limit: Some(20) }));
-        assert!(percent("some").is_err());
+    fn omitted_flags_stay_unset_and_none_clears_a_setting() {
+        assert_eq!(SettingFlags::default().into_settings().unwrap(), RegistrySettings::default());
+        assert_eq!(parse_percent("none"), Ok(Percent { limit: None }));
+        assert_eq!(parse_percent("20%"), Ok(Percent { limit: Some(20) }));
+        assert!(parse_percent("some").is_err());
         let never = SettingFlags { schedule: Some("none".into()), ..SettingFlags::default() };
-        assert_eq!(never.read().unwrap().schedule, Some(Schedule::default()));
+        assert_eq!(never.into_settings().unwrap().schedule, Some(Schedule::default()));
     }
 }

@@ -1,16 +1,16 @@
-//! Registries for people to read.
+//! Prints registries as text tables.
 
 use anyhow::Result;
 use dnc_proto::v1::{Percent, Registry, RegistrySettings, RegistryVersion, SyncRecord, Waiver};
 use jiff::Timestamp;
 
-use crate::{output, plain};
+use crate::{output, sanitize};
 
-/// Areas that are named before the rest is only counted.
-const AREAS_SHOWN: usize = 4;
+/// Further area codes are only counted.
+const MAX_AREAS_SHOWN: usize = 4;
 
-/// One line for each registry.
-pub fn all(registries: &[Registry]) -> Result<()> {
+/// Prints one row for each registry.
+pub fn print_list(registries: &[Registry]) -> Result<()> {
     let rows: Vec<Vec<String>> = registries
         .iter()
         .map(|registry| {
@@ -19,38 +19,42 @@ pub fn all(registries: &[Registry]) -> Result<()> {
                 registry.r#type.clone(),
                 registry.jurisdiction.clone(),
                 registry.state.clone(),
-                plain(&registry.owner),
+                sanitize(&registry.owner),
                 format!("{} days", registry.max_age_days),
-                registry.stale_in_days.map_or_else(|| "-".into(), stale),
+                registry.stale_in_days.map_or_else(|| "-".into(), format_expiry),
                 if registry.active_version == 0 { "-".into() } else { registry.active_version.to_string() },
                 output::thousands(registry.numbers),
-                coverage(registry),
+                format_coverage(registry),
             ]
         })
         .collect();
-    let head = ["NAME", "TYPE", "JURISDICTION", "STATE", "OWNER", "MAX AGE", "EXPIRES", "VERSION", "NUMBERS", "COVERS"];
-    output::table(&head, &rows)
+    let header =
+        ["NAME", "TYPE", "JURISDICTION", "STATE", "OWNER", "MAX AGE", "EXPIRES", "VERSION", "NUMBERS", "COVERS"];
+    output::table(&header, &rows)
 }
 
-/// All about one registry.
-pub fn whole(registry: &Registry) -> Result<()> {
-    all(std::slice::from_ref(registry))?;
+/// Prints a registry's summary, settings and versions.
+pub fn print_details(registry: &Registry) -> Result<()> {
+    print_list(std::slice::from_ref(registry))?;
     output::line("")?;
-    let none = RegistrySettings::default();
-    let settings = registry.settings.as_ref().unwrap_or(&none);
-    let text = |text: &Option<String>| plain(text.as_deref().unwrap_or_default());
+    let empty = RegistrySettings::default();
+    let settings = registry.settings.as_ref().unwrap_or(&empty);
+    let text = |text: &Option<String>| sanitize(text.as_deref().unwrap_or_default());
     let number = |number: Option<u32>| number.map_or_else(|| "-".into(), |number| number.to_string());
     let schedule = settings.schedule.as_ref().filter(|schedule| !schedule.cron.is_empty());
     let rows = [
         ("ID", registry.id.to_string()),
         ("edition", registry.edition.to_string()),
-        ("created", moment(registry.created_at.as_ref())),
+        ("created", format_time(registry.created_at.as_ref())),
         ("versions kept", number(settings.keep_versions)),
-        ("guard", format!("max shrink {}, max growth {}", percent(settings.shrink), percent(settings.growth))),
-        ("max list age", sourced(format!("{} days", number(settings.max_age_days)), &registry.max_age_source)),
+        (
+            "guard",
+            format!("max shrink {}, max growth {}", format_limit(settings.shrink), format_limit(settings.growth)),
+        ),
+        ("max list age", with_source(format!("{} days", number(settings.max_age_days)), &registry.max_age_source)),
         ("EBR period", {
             let (purchase, inquiry) = (number(settings.purchase_months), number(settings.inquiry_months));
-            sourced(
+            with_source(
                 format!("{purchase} months after a purchase, {inquiry} after an inquiry"),
                 &registry.relationship_source,
             )
@@ -68,13 +72,13 @@ pub fn whole(registry: &Registry) -> Result<()> {
             "schedule",
             schedule.map_or_else(|| "-".into(), |schedule| format!("{} ({})", schedule.cron, schedule.time_zone)),
         ),
-        ("next sync", moment(registry.next_sync.as_ref())),
-        ("last sync", registry.last_sync.as_ref().map_or_else(|| "-".into(), sync)),
+        ("next sync", format_time(registry.next_sync.as_ref())),
+        ("last sync", registry.last_sync.as_ref().map_or_else(|| "-".into(), format_sync)),
         ("requests per second", number(settings.rate_limit)),
         ("subscription account", text(&settings.subscription_account)),
         ("accessed by", text(&settings.accessed_by)),
         ("campaign", text(&settings.campaign)),
-        ("waivers", plain(&waived(settings))),
+        ("waivers", sanitize(&format_waivers(settings))),
     ];
     let rows: Vec<Vec<String>> = rows.into_iter().map(|(name, value)| vec![name.into(), value]).collect();
     output::table(&["SETTING", "VALUE"], &rows)?;
@@ -83,32 +87,33 @@ pub fn whole(registry: &Registry) -> Result<()> {
         return Ok(());
     }
     output::line("")?;
-    let rows: Vec<Vec<String>> = registry.versions.iter().map(version).collect();
+    let rows: Vec<Vec<String>> = registry.versions.iter().map(version_row).collect();
     output::table(&["VERSION", "STATE", "NUMBERS", "ADDED", "REMOVED", "LIST DATE", "COVERS", "ACTIVE SINCE"], &rows)
 }
 
-/// A value, and where it comes from if it is a default that depends on the state.
-fn sourced(value: String, source: &str) -> String {
+/// Appends the source of a value that is a state-specific default.
+fn with_source(value: String, source: &str) -> String {
     if source.is_empty() { value } else { format!("{value} (default; {source})") }
 }
 
-fn waived(settings: &RegistrySettings) -> String {
-    let few = |areas: &[String]| {
-        let more = areas.len().checked_sub(AREAS_SHOWN).filter(|more| *more > 0).map(|more| format!("{more} more"));
-        areas.iter().take(AREAS_SHOWN).cloned().chain(more).collect::<Vec<_>>().join(", ")
+fn format_waivers(settings: &RegistrySettings) -> String {
+    let abbreviate = |areas: &[String]| {
+        let more = areas.len().checked_sub(MAX_AREAS_SHOWN).filter(|more| *more > 0).map(|more| format!("{more} more"));
+        areas.iter().take(MAX_AREAS_SHOWN).cloned().chain(more).collect::<Vec<_>>().join(", ")
     };
-    let one = |waiver: &Waiver| {
-        let areas = if waiver.all { "all".into() } else { few(&waiver.areas) };
-        let but = if waiver.except.is_empty() { String::new() } else { format!(" except {}", few(&waiver.except)) };
-        format!("{areas}{but} ({})", waiver.because)
+    let format_waiver = |waiver: &Waiver| {
+        let areas = if waiver.all { "all".into() } else { abbreviate(&waiver.areas) };
+        let exceptions =
+            if waiver.except.is_empty() { String::new() } else { format!(" except {}", abbreviate(&waiver.except)) };
+        format!("{areas}{exceptions} ({})", waiver.because)
     };
     let waivers = settings.waivers.iter().flat_map(|waivers| &waivers.waivers);
-    waivers.map(one).collect::<Vec<_>>().join("; ")
+    waivers.map(format_waiver).collect::<Vec<_>>().join("; ")
 }
 
-fn version(version: &RegistryVersion) -> Vec<String> {
-    let report = |of: fn(&dnc_proto::v1::LoadReport) -> u64| {
-        version.report.as_ref().map_or_else(|| "-".into(), |report| output::thousands(of(report)))
+fn version_row(version: &RegistryVersion) -> Vec<String> {
+    let report = |field: fn(&dnc_proto::v1::LoadReport) -> u64| {
+        version.report.as_ref().map_or_else(|| "-".into(), |report| output::thousands(field(report)))
     };
     vec![
         version.id.to_string(),
@@ -116,45 +121,45 @@ fn version(version: &RegistryVersion) -> Vec<String> {
         output::thousands(version.numbers),
         report(|report| report.added),
         report(|report| report.dropped),
-        plain(&version.oldest_list_date),
+        sanitize(&version.oldest_list_date),
         if version.covers_everywhere { "everywhere".into() } else { format!("{} areas", version.areas) },
-        moment(version.activated_at.as_ref()),
+        format_time(version.activated_at.as_ref()),
     ]
 }
 
-fn coverage(registry: &Registry) -> String {
+fn format_coverage(registry: &Registry) -> String {
     if registry.covers_everywhere {
         let is_official = ["federal", "state"].contains(&registry.r#type.as_str());
         return if is_official { format!("all of {}", registry.jurisdiction) } else { "everywhere".into() };
     }
     let areas = &registry.coverage;
-    let named = areas.iter().take(AREAS_SHOWN).map(|area| format!("{} ({})", area.area, area.list_date));
-    let more = areas.len().checked_sub(AREAS_SHOWN).filter(|more| *more > 0).map(|more| format!("{more} more"));
-    let named: Vec<String> = named.chain(more).collect();
-    if named.is_empty() { "-".into() } else { named.join(", ") }
+    let labels = areas.iter().take(MAX_AREAS_SHOWN).map(|area| format!("{} ({})", area.area, area.list_date));
+    let more = areas.len().checked_sub(MAX_AREAS_SHOWN).filter(|more| *more > 0).map(|more| format!("{more} more"));
+    let labels: Vec<String> = labels.chain(more).collect();
+    if labels.is_empty() { "-".into() } else { labels.join(", ") }
 }
 
-fn sync(sync: &SyncRecord) -> String {
+fn format_sync(sync: &SyncRecord) -> String {
     let message = if sync.message.is_empty() { String::new() } else { format!(": {}", sync.message) };
     format!(
         "{} at {}, {} added, {} removed{message}",
         sync.outcome,
-        moment(sync.completed_at.as_ref()),
+        format_time(sync.completed_at.as_ref()),
         output::thousands(sync.added),
         output::thousands(sync.removed),
     )
 }
 
-fn stale(days: i32) -> String {
+fn format_expiry(days: i32) -> String {
     if days < 0 { "yes".into() } else { format!("{days} days left") }
 }
 
-fn percent(given: Option<Percent>) -> String {
-    let limit = given.and_then(|given| given.limit);
+fn format_limit(percent: Option<Percent>) -> String {
+    let limit = percent.and_then(|percent| percent.limit);
     limit.map_or_else(|| "unlimited".into(), |limit| format!("{limit}%"))
 }
 
-fn moment(at: Option<&prost_types::Timestamp>) -> String {
-    let at = at.and_then(|at| Timestamp::new(at.seconds, at.nanos).ok());
-    at.map_or_else(|| "-".into(), |at| at.strftime("%Y-%m-%d %H:%M UTC").to_string())
+fn format_time(time: Option<&prost_types::Timestamp>) -> String {
+    let time = time.and_then(|time| Timestamp::new(time.seconds, time.nanos).ok());
+    time.map_or_else(|| "-".into(), |time| time.strftime("%Y-%m-%d %H:%M UTC").to_string())
 }

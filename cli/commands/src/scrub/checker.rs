@@ -1,14 +1,14 @@
 //! Checks a scrub's numbers through the routers.
 
 use dnc_client::Client;
-use dnc_core::failure::Kind;
+use dnc_core::failure::FailureKind;
 use dnc_proto::v1;
 use dnc_scrub::{CheckError, Checker, Scrub};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use tonic::Code;
 
-/// A client, and what all requests of one scrub have in common.
+/// A client, with the request fields that all checks of one scrub share.
 pub struct RouterChecker {
     client: Client,
     request: v1::PackedCheckRequest,
@@ -35,18 +35,18 @@ impl RouterChecker {
 impl Checker for RouterChecker {
     fn check(&self, numbers: Vec<u64>) -> BoxFuture<'_, Result<v1::PackedCheckResponse, CheckError>> {
         let request = v1::PackedCheckRequest { numbers, ..self.request.clone() };
-        self.client.packed_check(request).map(|response| response.map_err(failure)).boxed()
+        self.client.packed_check(request).map(|response| response.map_err(check_error)).boxed()
     }
 }
 
-fn failure(error: dnc_client::Error) -> CheckError {
+fn check_error(error: dnc_client::Error) -> CheckError {
     let kind = match error.status().map(tonic::Status::code) {
-        Some(Code::ResourceExhausted) => Kind::Exhausted,
+        Some(Code::ResourceExhausted) => FailureKind::Exhausted,
         Some(Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::Unknown | Code::Internal) => {
-            Kind::Unavailable
+            FailureKind::Unavailable
         }
-        _ => Kind::Invalid,
+        _ => FailureKind::Invalid,
     };
     let retry_after = error.status().and_then(dnc_client::pushback);
-    CheckError { kind, retry_after, message: crate::explain(error).to_string() }
+    CheckError { kind, retry_after, message: crate::user_error(error).to_string() }
 }

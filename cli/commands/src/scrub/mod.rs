@@ -1,4 +1,4 @@
-//! `dnc scrub`: reads a lead file here, and sends only its numbers to the routers.
+//! `dnc scrub`: reads a lead file locally, and sends only its phone numbers to the routers to be checked.
 
 mod checker;
 mod summary;
@@ -16,7 +16,7 @@ use dnc_scrub::{Mode, Receipt, Results, Scrub};
 use tokio_util::sync::CancellationToken;
 
 use self::checker::RouterChecker;
-use crate::args::Caller;
+use crate::args::ClientArgs;
 use crate::shutdown;
 
 /// Arguments of `dnc scrub`.
@@ -50,7 +50,7 @@ pub struct ScrubArgs {
     #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
     campaign: String,
     #[command(flatten)]
-    call: super::policy::CallKind,
+    call: super::policy::CallKindArgs,
     /// Add columns with each number's time zones and weekly calling window. A scrub never blocks a row by the hour.
     #[arg(long)]
     with_hours: bool,
@@ -71,48 +71,49 @@ pub struct ScrubArgs {
     #[arg(long, value_name = "SECONDS", default_value_t = 10)]
     settle: u64,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
 /// Scrubs the file, or watches the directory.
-pub fn run(args: ScrubArgs) -> crate::Run {
+pub fn run(args: ScrubArgs) -> crate::CommandFuture {
     Box::pin(async move {
         let Some(path) = &args.file else { return watch::run(&args).await };
-        let input = open(path)?;
+        let input = open_input(path)?;
         if args.dry_run {
-            summary::preview(&dnc_scrub::preview(&args.settings(path), input)?, args.caller.output)?;
+            summary::print_preview(&dnc_scrub::preview(&args.settings(path), input)?, args.client_args.output)?;
             return Ok(ExitCode::SUCCESS);
         }
         let out = args.out.as_deref().context("--out is required")?;
-        prepare(out, &input, args.overwrite)?;
-        let client = super::client(&args.caller)?;
+        prepare_out_dir(out, &input, args.overwrite)?;
+        let client = super::connect(&args.client_args)?;
         let receipt = scrub(args.settings(path), input, out, &client, &shutdown::on_signals()?).await?;
-        summary::receipt(&receipt, out, args.caller.output)?;
+        summary::print_receipt(&receipt, out, args.client_args.output)?;
         Ok(ExitCode::from(u8::from(receipt.numbers_unknown > 0)))
     })
 }
 
 /// Opens the input. A pipe is copied to a temporary file, because it is read more than once.
-fn open(path: &Path) -> Result<File> {
-    let failed = || format!("cannot read {}", path.display());
+fn open_input(path: &Path) -> Result<File> {
+    let error_context = || format!("cannot read {}", path.display());
     let mut file =
-        File::open(if path.as_os_str() == "-" { Path::new("/dev/stdin") } else { path }).with_context(failed)?;
-    if file.metadata().with_context(failed)?.is_file() {
+        File::open(if path.as_os_str() == "-" { Path::new("/dev/stdin") } else { path }).with_context(error_context)?;
+    if file.metadata().with_context(error_context)?.is_file() {
         return Ok(file);
     }
     let mut copy = tempfile::tempfile().context("cannot create a temporary file")?;
-    std::io::copy(&mut file, &mut copy).with_context(failed)?;
+    std::io::copy(&mut file, &mut copy).with_context(error_context)?;
     Ok(copy)
 }
 
 /// Creates the directory, and makes sure that no earlier result in it can be mistaken for one of this scrub.
-fn prepare(out: &Path, input: &File, overwrite: bool) -> Result<()> {
+fn prepare_out_dir(out: &Path, input: &File, overwrite: bool) -> Result<()> {
     std::fs::create_dir_all(out).with_context(|| format!("cannot create {}", out.display()))?;
     let input = input.metadata()?;
     let earlier = Results::NAMES.map(|name| out.join(name)).into_iter().filter(|path| path.symlink_metadata().is_ok());
     let earlier: Vec<PathBuf> = earlier.collect();
     for path in &earlier {
-        let is_input = path.metadata().is_ok_and(|found| (found.dev(), found.ino()) == (input.dev(), input.ino()));
+        let is_input =
+            path.metadata().is_ok_and(|metadata| (metadata.dev(), metadata.ino()) == (input.dev(), input.ino()));
         ensure!(!is_input, "{} is the input; choose another directory for --out", path.display());
     }
     for path in &earlier {
@@ -130,11 +131,11 @@ fn prepare(out: &Path, input: &File, overwrite: bool) -> Result<()> {
 async fn scrub(scrub: Scrub, input: File, out: &Path, client: &Client, stop: &CancellationToken) -> Result<Receipt> {
     let (out, stop, checker) = (out.to_owned(), stop.clone(), Arc::new(RouterChecker::new(client, &scrub)));
     let work = move || {
-        let (watched, before) = (input.try_clone()?, input.metadata()?);
+        let (handle, before) = (input.try_clone()?, input.metadata()?);
         let bar = super::bar::bytes(before.len());
         let results = scrub.run(input, &out, checker, &stop, &mut |bytes| bar.set_position(bytes));
         bar.finish_and_clear();
-        let after = watched.metadata()?;
+        let after = handle.metadata()?;
         let is_unchanged = (after.len(), after.modified()?) == (before.len(), before.modified()?);
         ensure!(is_unchanged, "{} changed during the scrub; scrub it again when it is complete", scrub.file_name);
         results?.publish(&out).with_context(|| format!("cannot write the results to {}", out.display()))
@@ -148,7 +149,7 @@ impl ScrubArgs {
         Scrub {
             id: dnc_scrub::new_id(),
             file_name: path.file_name().unwrap_or_default().to_string_lossy().into(),
-            reading: dnc_files::Options {
+            read_options: dnc_files::Options {
                 csv_column: self.csv_column.clone(),
                 default_country: self.default_country,
                 ..dnc_files::Options::default()

@@ -8,59 +8,59 @@ use dnc_scrub::{Preview, Receipt};
 use crate::args::Output;
 use crate::output::{self, thousands};
 
-pub fn receipt(receipt: &Receipt, out: &Path, how: Output) -> Result<()> {
-    let counted = |count: u64| (count > 0).then(|| thousands(count));
-    if how == Output::Text {
+pub fn print_receipt(receipt: &Receipt, out: &Path, format: Output) -> Result<()> {
+    let nonzero = |count: u64| (count > 0).then(|| thousands(count));
+    if format == Output::Text {
         let reasons = receipt.blocked_by_reason.iter().map(|(reason, count)| format!("{} {reason}", thousands(*count)));
         let reasons = Some(Vec::from_iter(reasons).join(", ")).filter(|reasons| !reasons.is_empty());
         let columns = receipt.tables.iter().map(|table| table.phone_columns.join(", "));
         let files = receipt.outputs.iter().map(|file| file.name.as_str()).chain(["receipt.html"]);
         let until =
-            |at: jiff::Timestamp| at.strftime("%Y-%m-%d %H:%M UTC (later opt-outs are not covered)").to_string();
+            |time: jiff::Timestamp| time.strftime("%Y-%m-%d %H:%M UTC (later opt-outs are not covered)").to_string();
         let fields = [
             ("rows", Some(thousands(receipt.rows.total))),
             ("clean", Some(thousands(receipt.rows.clean))),
             ("blocked", Some(thousands(receipt.rows.blocked))),
             ("reasons", reasons),
-            ("numbers blanked", counted(receipt.numbers_blanked)),
-            ("formulas escaped", counted(receipt.formulas_escaped)),
+            ("numbers blanked", nonzero(receipt.numbers_blanked)),
+            ("formulas escaped", nonzero(receipt.formulas_escaped)),
             ("phone columns", Some(Vec::from_iter(columns).join("; "))),
             ("valid until", receipt.valid_until.map(until)),
             ("scrub ID", Some(receipt.scrub_id.clone())),
             ("results", Some(format!("{}: {}", out.display(), Vec::from_iter(files).join(", ")))),
         ];
         output::fields(fields.into_iter().filter_map(|(name, value)| Some((name, value?))))?;
-        notes(&receipt.notes);
+        print_notes(&receipt.notes);
     } else {
         output::json(receipt)?;
     }
     if let Some(advice) = &receipt.unknown_advice {
-        let (unknown, all) = (thousands(receipt.numbers_unknown), thousands(receipt.numbers_checked));
+        let (unknown, total) = (thousands(receipt.numbers_unknown), thousands(receipt.numbers_checked));
         output::warning(format_args!(
-            "{unknown} of {all} numbers could not be verified (UNKNOWN). Main cause: {advice}"
+            "{unknown} of {total} numbers could not be verified (UNKNOWN). Main cause: {advice}"
         ));
     }
     Ok(())
 }
 
-pub fn preview(preview: &Preview, how: Output) -> Result<()> {
-    if how != Output::Text {
+pub fn print_preview(preview: &Preview, format: Output) -> Result<()> {
+    if format != Output::Text {
         return output::json(preview);
     }
     for table in &preview.tables {
         let [rows, numbers, invalid] = [table.rows, table.numbers, table.invalid_rows].map(thousands);
         output::line(format_args!("{}: {rows} rows, {numbers} numbers, {invalid} invalid rows", table.name))?;
-        let row = |(at, name): (usize, &String)| {
-            let example = table.sample.iter().filter_map(|row| row.get(at)).find(|cell| !cell.is_empty());
-            let role = if table.phone_columns.contains(&at) { "checked" } else { "copied" };
+        let row = |(index, name): (usize, &String)| {
+            let example = table.sample.iter().filter_map(|row| row.get(index)).find(|cell| !cell.is_empty());
+            let role = if table.phone_columns.contains(&index) { "checked" } else { "copied" };
             vec![name.clone(), role.into(), example.cloned().unwrap_or_default()]
         };
         output::table(&["COLUMN", "USE", "EXAMPLE"], &Vec::from_iter(table.columns.iter().enumerate().map(row)))?;
     }
-    notes(&preview.notes);
+    print_notes(&preview.notes);
     output::line("dry run: nothing was checked")
 }
 
-fn notes(notes: &[String]) {
+fn print_notes(notes: &[String]) {
     notes.iter().for_each(|note| output::note(format_args!("note: {note}")));
 }

@@ -17,46 +17,46 @@ use tokio_util::sync::CancellationToken;
 use super::{ScrubArgs, summary};
 use crate::{output, shutdown};
 
-const POLL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The delay before a file is tried again after a failure that is not the file's fault.
-const RETRY: Duration = Duration::from_secs(30);
+const RETRY_DELAY: Duration = Duration::from_secs(30);
 /// The extensions that browsers and SFTP clients give to unfinished files.
-const UNFINISHED: [&str; 6] = ["part", "partial", "filepart", "tmp", "crdownload", "download"];
+const UNFINISHED_EXTENSIONS: [&str; 6] = ["part", "partial", "filepart", "tmp", "crdownload", "download"];
 
-/// The state of a file, which changes with every write.
-type Stamp = (u64, u64, i64, i64);
+/// A file's inode, size and ctime (seconds and nanoseconds). It changes with every write.
+type Fingerprint = (u64, u64, i64, i64);
 
-/// For each file, its state, and when to scrub it if that does not change. `None` means never.
-type Schedule = BTreeMap<PathBuf, (Stamp, Option<Instant>)>;
+/// For each file, its fingerprint, and when to scrub it if that does not change. `None` means never.
+type Schedule = BTreeMap<PathBuf, (Fingerprint, Option<Instant>)>;
 
 pub async fn run(args: &ScrubArgs) -> Result<ExitCode> {
     let (inbox, out) = args.watch.as_deref().zip(args.out.as_deref()).context("--watch needs --out")?;
     let unreadable = || format!("cannot read {}", inbox.display());
     fs::read_dir(inbox).with_context(unreadable)?;
     fs::create_dir_all(out).with_context(|| format!("cannot create {}", out.display()))?;
-    let (client, stop) = (crate::client(&args.caller)?, shutdown::on_signals()?);
+    let (client, stop) = (crate::connect(&args.client_args)?, shutdown::on_signals()?);
     output::note(format_args!("watching {}", inbox.display()));
     let mut schedule = Schedule::new();
-    while stop.run_until_cancelled(tokio::time::sleep(POLL)).await.is_some() {
-        let settled = Instant::now().checked_add(Duration::from_secs(args.settle));
-        let next = |(path, stamp): (PathBuf, Stamp)| {
-            let known = schedule.get(&path).filter(|known| known.0 == stamp).copied();
-            (path, known.unwrap_or((stamp, settled)))
+    while stop.run_until_cancelled(tokio::time::sleep(POLL_INTERVAL)).await.is_some() {
+        let settles_at = Instant::now().checked_add(Duration::from_secs(args.settle));
+        let reschedule = |(path, fingerprint): (PathBuf, Fingerprint)| {
+            let previous = schedule.get(&path).filter(|previous| previous.0 == fingerprint).copied();
+            (path, previous.unwrap_or((fingerprint, settles_at)))
         };
-        schedule = files(inbox).with_context(unreadable)?.map(next).collect();
-        // One file for each listing: the others may change while it is scrubbed.
-        let waiting = schedule.iter_mut().filter(|(_, (_, due))| due.is_some_and(|due| due <= Instant::now()));
-        let Some((path, (_, due))) = waiting.min_by_key(|(_, (_, due))| *due) else { continue };
+        schedule = list_files(inbox).with_context(unreadable)?.map(reschedule).collect();
+        // Scrub only one file per directory scan, because the others may change in the meantime.
+        let ready = schedule.iter_mut().filter(|(_, (_, due))| due.is_some_and(|due| due <= Instant::now()));
+        let Some((path, (_, due))) = ready.min_by_key(|(_, (_, due))| *due) else { continue };
         if is_open_for_writing(path) {
-            *due = Some(Instant::now() + 2 * POLL);
+            *due = Some(Instant::now() + 2 * POLL_INTERVAL);
             continue;
         }
-        match take(args, path, out, &client, &stop).await {
+        match process_file(args, path, out, &client, &stop).await {
             Ok(()) => *due = None,
             Err(_) if stop.is_cancelled() => break,
             Err(error) => {
-                output::note(format_args!("error: {}: {error:#}; retrying in {RETRY:?}", path.display()));
-                *due = Some(Instant::now() + RETRY);
+                output::note(format_args!("error: {}: {error:#}; retrying in {RETRY_DELAY:?}", path.display()));
+                *due = Some(Instant::now() + RETRY_DELAY);
             }
         }
     }
@@ -64,13 +64,14 @@ pub async fn run(args: &ScrubArgs) -> Result<ExitCode> {
 }
 
 /// The files in a directory, except hidden and unfinished ones and Excel's lock files. Links are not followed.
-fn files(inbox: &Path) -> io::Result<impl Iterator<Item = (PathBuf, Stamp)>> {
+fn list_files(inbox: &Path) -> io::Result<impl Iterator<Item = (PathBuf, Fingerprint)>> {
     Ok(fs::read_dir(inbox)?.flatten().filter_map(|entry| {
         let name = entry.file_name().to_string_lossy().to_lowercase();
-        let is_unfinished = name.rsplit_once('.').is_some_and(|(_, extension)| UNFINISHED.contains(&extension));
-        let found =
+        let is_unfinished =
+            name.rsplit_once('.').is_some_and(|(_, extension)| UNFINISHED_EXTENSIONS.contains(&extension));
+        let metadata =
             entry.metadata().ok().filter(|it| it.is_file() && !is_unfinished && !name.starts_with(['.', '~']))?;
-        Some((entry.path(), (found.ino(), found.len(), found.ctime(), found.ctime_nsec())))
+        Some((entry.path(), (metadata.ino(), metadata.len(), metadata.ctime(), metadata.ctime_nsec())))
     }))
 }
 
@@ -86,14 +87,20 @@ fn is_open_for_writing(path: &Path) -> bool {
 }
 
 /// Scrubs a file into a new directory, and moves it there. After an error, it is still in place.
-async fn take(args: &ScrubArgs, path: &Path, out: &Path, client: &Client, stop: &CancellationToken) -> Result<()> {
+async fn process_file(
+    args: &ScrubArgs,
+    path: &Path,
+    out: &Path,
+    client: &Client,
+    stop: &CancellationToken,
+) -> Result<()> {
     let (settings, input) = (args.settings(path), File::open(path)?);
     let (name, before) = (settings.file_name.clone(), input.metadata()?);
     let time = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%S%.3fZ");
     let directory = out.join(format!("{time}-{}", &name[..name.floor_char_boundary(200)]));
     fs::create_dir(&directory).with_context(|| format!("cannot create {}", directory.display()))?;
     match super::scrub(settings, input, &directory, client, stop).await {
-        Ok(receipt) => summary::receipt(&receipt, &directory, args.caller.output)?,
+        Ok(receipt) => summary::print_receipt(&receipt, &directory, args.client_args.output)?,
         Err(error)
             if matches!(error.downcast_ref(), Some(dnc_scrub::Error::Input(_) | dnc_scrub::Error::Unsuitable(_))) =>
         {
@@ -107,7 +114,7 @@ async fn take(args: &ScrubArgs, path: &Path, out: &Path, client: &Client, stop: 
     }
     // If the file has grown or was replaced in the meantime, it stays and is scrubbed again.
     let state = |file: &fs::Metadata| (file.ino(), file.len(), file.mtime(), file.mtime_nsec());
-    if path.metadata().is_ok_and(|found| state(&found) == state(&before))
+    if path.metadata().is_ok_and(|metadata| state(&metadata) == state(&before))
         && let Err(error) = move_into(path, &directory.join("input"))
     {
         output::warning(format_args!(

@@ -1,4 +1,4 @@
-//! The numbers in a file: what is said of each when they are added, and which of them are removed.
+//! `dnc suppress bulk-add` and `bulk-remove`: add or remove opt-outs for the numbers in a file.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -6,17 +6,17 @@ use std::process::ExitCode;
 use anyhow::Result;
 use dnc_client::Client;
 use dnc_files::Purpose;
-use dnc_optouts::file::opt_outs::{Line, Survey};
-use dnc_optouts::file::{ColumnMapping, Fields};
+use dnc_optouts::file::opt_outs::{Line, ScanReport};
+use dnc_optouts::file::{ColumnMapping, FieldMapper};
 use dnc_proto::v1::{BulkAddSuppressionsRequest, BulkRemoveSuppressionsRequest};
 
 use super::entry::EntryFlags;
-use super::name;
-use super::parts::Bulk;
 use super::tally::BulkOperation;
+use super::upload::UploadArgs;
+use super::upload_id;
 
 #[derive(clap::Args)]
-pub struct BulkAdd {
+pub struct BulkAddArgs {
     /// Input file: one number per line, a table (CSV, .xlsx, JSON) or vCard.
     /// In a table, the columns requested_at, reason, source, added_by, consumer_name, notes, expires_at, scope and origin
     /// override the flags for their row. Common names such as Opt-Out Date, Name and Agent work too.
@@ -31,13 +31,13 @@ pub struct BulkAdd {
     #[arg(long, value_name = "NAME")]
     added_by: String,
     #[command(flatten)]
-    says: EntryFlags,
+    entry_flags: EntryFlags,
     #[command(flatten)]
-    bulk: Bulk,
+    upload: UploadArgs,
 }
 
 #[derive(clap::Args)]
-pub struct BulkRemove {
+pub struct BulkRemoveArgs {
     /// File of phone numbers.
     file: PathBuf,
     /// Reason for the removal.
@@ -53,40 +53,42 @@ pub struct BulkRemove {
     #[arg(long, value_name = "SCOPE", default_value = "")]
     scope: String,
     #[command(flatten)]
-    bulk: Bulk,
+    upload: UploadArgs,
 }
 
-// === impl BulkAdd ===
+// === impl BulkAddArgs ===
 
-impl BulkAdd {
+impl BulkAddArgs {
     pub async fn run(self) -> Result<ExitCode> {
-        let usual = self.says.request(self.reason, self.added_by);
-        let partial = self.bulk.partial;
+        let defaults = self.entry_flags.to_request(self.reason, self.added_by);
+        let partial = self.upload.partial;
         let warned = std::sync::Mutex::new(std::collections::BTreeSet::new());
-        let send = async |client: &Client, fields: Option<&Fields>, lines: &[Line], request_id: String| {
-            let items = fields.iter().flat_map(|fields| lines.iter().map(|line| fields.item(line))).collect();
+        let send = async |client: &Client, fields: Option<&FieldMapper>, lines: &[Line], request_id: String| {
+            let items = fields.iter().flat_map(|fields| lines.iter().map(|line| fields.to_request(line))).collect();
             let request = BulkAddSuppressionsRequest { items, partial, request_id };
-            let answer = client.bulk_add_suppressions(request).await?;
+            let response = client.bulk_add_suppressions(request).await?;
             let mut warned = warned.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-            crate::advice::notes(&answer.diagnostics, &answer.notes)
+            crate::advice::notes(&response.diagnostics, &response.notes)
                 .iter()
                 .filter(|note| warned.insert((*note).clone()))
                 .for_each(crate::output::warning);
-            Ok(answer.results)
+            Ok(response.results)
         };
-        let options = self.bulk.options(Purpose::List);
-        let fields = Fields::new(usual.clone(), self.column.clone(), dnc_clock::now_ms())?;
-        let own_id = |survey: Survey| name::of(&self.file, survey.longest, &usual, &options, &self.column).map(Some);
-        self.bulk.run(BulkOperation::Add, &self.file, &options, Some(fields), own_id, send).await
+        let options = self.upload.options(Purpose::List);
+        let fields = FieldMapper::new(defaults.clone(), self.column.clone(), dnc_clock::now_ms())?;
+        let derived_id = |survey: ScanReport| {
+            upload_id::for_file(&self.file, survey.max_row_bytes, &defaults, &options, &self.column).map(Some)
+        };
+        self.upload.run(BulkOperation::Add, &self.file, &options, Some(fields), derived_id, send).await
     }
 }
 
-// === impl BulkRemove ===
+// === impl BulkRemoveArgs ===
 
-impl BulkRemove {
+impl BulkRemoveArgs {
     pub async fn run(self) -> Result<ExitCode> {
-        let partial = self.bulk.partial;
-        let send = async |client: &Client, _: Option<&Fields>, lines: &[Line], request_id: String| {
+        let partial = self.upload.partial;
+        let send = async |client: &Client, _: Option<&FieldMapper>, lines: &[Line], request_id: String| {
             let request = BulkRemoveSuppressionsRequest {
                 phone_numbers: lines.iter().map(Line::phone_number).collect(),
                 registry: self.registry.clone(),
@@ -96,10 +98,11 @@ impl BulkRemove {
                 request_id,
                 scope: self.scope.clone(),
             };
-            client.bulk_remove_suppressions(request).await.map(|answer| answer.results)
+            client.bulk_remove_suppressions(request).await.map(|response| response.results)
         };
-        let options = self.bulk.options(Purpose::OptOutRemoval);
-        // The same file that comes again later takes back what was added since: it is another removal.
-        self.bulk.run(BulkOperation::Remove, &self.file, &options, None, |_| Ok(None), send).await
+        let options = self.upload.options(Purpose::OptOutRemoval);
+        // Do not derive the request ID from the file. Sending the same file later is a new removal, which must also
+        // remove the opt-outs that were added since.
+        self.upload.run(BulkOperation::Remove, &self.file, &options, None, |_| Ok(None), send).await
     }
 }

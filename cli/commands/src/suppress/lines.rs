@@ -1,4 +1,4 @@
-//! The lines of an opt-out file on disk: validated first, then read while earlier ones are sent.
+//! Reads an opt-out file: once to validate it, and again in the background while its lines are uploaded.
 
 use std::fs::File;
 use std::io::BufReader;
@@ -6,53 +6,53 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, anyhow, bail};
 use dnc_files::{Options, ReadAs};
-use dnc_optouts::file::Fields;
-use dnc_optouts::file::opt_outs::{self, Line, Survey};
+use dnc_optouts::file::FieldMapper;
+use dnc_optouts::file::opt_outs::{self, Line, ScanReport};
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, spawn_blocking};
 
 use crate::output;
 use crate::rejects::RejectFile;
 
-/// Lines that wait to be sent: the next part is read while one is under way.
-const AHEAD: usize = 8_000;
+/// Enough buffered lines to read the next batch while one is in flight.
+const READ_AHEAD_LINES: usize = 8_000;
 
-/// The lines of a file, in their order.
-pub struct Lines {
+/// Yields the lines of a file in order.
+pub struct LineReader {
     lines: mpsc::Receiver<Line>,
-    reading: Option<JoinHandle<Result<Vec<ReadAs>>>>,
+    task: Option<JoinHandle<Result<Vec<ReadAs>>>>,
 }
 
-// === impl Lines ===
+// === impl LineReader ===
 
-impl Lines {
-    /// Begins to read a file.
-    pub fn open(path: &Path, options: &Options) -> Result<Lines> {
+impl LineReader {
+    /// Starts reading a file on a blocking thread.
+    pub fn open(path: &Path, options: &Options) -> Result<LineReader> {
         let ((name, file), options) = (open(path)?, options.clone());
-        let (sender, lines) = mpsc::channel(AHEAD);
-        let reading = spawn_blocking(move || {
-            let mut take = |line| sender.blocking_send(line).map_err(|_| anyhow!("reading was canceled"));
-            opt_outs::read(&name, file, &options, &mut take)
+        let (sender, lines) = mpsc::channel(READ_AHEAD_LINES);
+        let task = spawn_blocking(move || {
+            let mut send = |line| sender.blocking_send(line).map_err(|_| anyhow!("reading was canceled"));
+            opt_outs::read(&name, file, &options, &mut send)
         });
-        Ok(Lines { lines, reading: Some(reading) })
+        Ok(LineReader { lines, task: Some(task) })
     }
 
-    /// The next numbers, so many at most.
-    pub async fn take(&mut self, most: usize) -> Result<Vec<Line>> {
-        let mut part = Vec::new();
-        while part.len() < most {
+    /// Returns up to `max_lines` lines. The batch is empty at the end of the file.
+    pub async fn next_batch(&mut self, max_lines: usize) -> Result<Vec<Line>> {
+        let mut batch = Vec::new();
+        while batch.len() < max_lines {
             match self.lines.recv().await {
-                Some(line) => part.push(line),
+                Some(line) => batch.push(line),
                 None => {
-                    // What came before an error counts no more than the error: the file is not what it seemed.
-                    if let Some(reading) = self.reading.take() {
-                        reading.await??;
+                    // A read error also discards the partial batch, because the file can no longer be trusted.
+                    if let Some(task) = self.task.take() {
+                        task.await??;
                     }
                     break;
                 }
             }
         }
-        Ok(part)
+        Ok(batch)
     }
 }
 
@@ -62,22 +62,23 @@ pub fn open(path: &Path) -> Result<(String, BufReader<File>)> {
     Ok((path.file_name().map_or_else(String::new, |name| name.to_string_lossy().into_owned()), BufReader::new(file)))
 }
 
-/// Reads a whole file before any of it is sent, and prints how it is read. Unless `partial`, an invalid line rejects it.
-pub fn check(
+/// Reads a whole file before any of it is sent, and prints how it was interpreted. Fails on an invalid line, unless
+/// `partial` is set.
+pub fn validate(
     path: &Path,
     options: &Options,
-    fields: Option<&mut Fields>,
+    fields: Option<&mut FieldMapper>,
     partial: bool,
     rejects: Option<PathBuf>,
-) -> Result<Survey> {
+) -> Result<ScanReport> {
     let ((name, file), mut rejects) = (open(path)?, RejectFile::new(rejects));
-    let mut reject = |line: &Line, why: &str| rejects.add(|table| line.reject(table, why));
-    let survey = opt_outs::survey(&name, file, options, fields, &mut reject);
+    let mut reject = |line: &Line, reason: &str| rejects.add(|table| line.reject(table, reason));
+    let survey = opt_outs::scan(&name, file, options, fields, &mut reject);
     rejects.finish()?;
     let survey = survey?;
     survey.read_as.iter().for_each(|read_as| output::note(format_args!("read as: {read_as}")));
-    survey.warnings.iter().map(crate::advice::text).for_each(output::warning);
-    match survey.fault() {
+    survey.warnings.iter().map(crate::advice::render).for_each(output::warning);
+    match survey.error() {
         Some(fault) if !partial => bail!(fault),
         _ => Ok(survey),
     }

@@ -1,18 +1,19 @@
-//! `dnc suppress`: numbers that must not be called, entry by entry.
+//! `dnc suppress`: manages opt-outs (suppressions), the entries of the internal DNC list.
 //!
-//! `entry` is one number, `bulk` a file of them that `lines` reads, `size` cuts, `parts` sends and `tally` counts;
-//! `search` is what there is, `carry` the export and its import.
+//! `entry` handles a single number, and `bulk` a file of numbers. For a file, `lines` reads it, `batch_size` decides
+//! how it is split, `upload` sends the batches, and `tally` counts the results. `search` and `export_import` have the
+//! other subcommands.
 
+pub(super) mod batch_size;
 mod bulk;
-mod carry;
 mod entry;
+mod export_import;
 pub(super) mod lines;
-mod name;
-pub(super) mod parts;
 mod preview;
 mod search;
-pub(super) mod size;
 mod tally;
+pub(super) mod upload;
+mod upload_id;
 
 use clap::{Subcommand, ValueEnum};
 
@@ -20,34 +21,34 @@ use clap::{Subcommand, ValueEnum};
 #[derive(clap::Args)]
 pub struct SuppressArgs {
     #[command(subcommand)]
-    act: Act,
+    command: SuppressCommand,
 }
 
 #[derive(Subcommand)]
-enum Act {
+enum SuppressCommand {
     /// Add a number to the internal DNC list. The opt-out applies to every check as soon as the command succeeds.
-    Add(entry::Add),
+    Add(entry::AddArgs),
     /// Remove a number's active opt-outs. `search --removed` still finds them.
-    Remove(entry::Remove),
+    Remove(entry::RemoveArgs),
     /// Record that a number's opt-outs were confirmed as still valid.
-    Verify(entry::Verify),
+    Verify(entry::SuppressVerifyArgs),
     /// Add the numbers in a file to the internal DNC list.
     ///
     /// To resume an interrupted upload, run the same command again with the same file and options. No number is added
     /// twice, and numbers that were removed in the meantime stay removed. To add those again, upload them in a separate
     /// file (--rejects writes one).
-    BulkAdd(bulk::BulkAdd),
+    BulkAdd(bulk::BulkAddArgs),
     /// Remove the opt-outs of the numbers in a file. Accepts the same formats as `bulk-add`.
-    BulkRemove(bulk::BulkRemove),
+    BulkRemove(bulk::BulkRemoveArgs),
     /// Search opt-outs.
-    Search(search::Search),
+    Search(search::SuppressSearchArgs),
     /// Export all active opt-outs, ordered by phone number.
-    Export(carry::Export),
+    Export(export_import::SuppressExportArgs),
     /// Import a file written by `export`. Opt-outs keep their IDs, timestamps and all other fields.
-    Import(carry::Import),
+    Import(export_import::SuppressImportArgs),
 }
 
-/// Whose wish a suppression is.
+/// The party that requested an opt-out.
 #[derive(Clone, Copy, ValueEnum)]
 enum Origin {
     /// The consumer asked not to be called. Permanently ends all exemptions for the number.
@@ -56,21 +57,21 @@ enum Origin {
     Company,
 }
 
-/// Exit code of a command that did only a part of what it was asked; the rest was named.
-pub(super) const IN_PART: u8 = 1;
+/// The exit code of a command that succeeded only in part. Its output lists what failed.
+pub(super) const EXIT_PARTIAL: u8 = 1;
 
-/// Does what was asked.
-pub fn run(asked: SuppressArgs) -> crate::Run {
+/// Runs the subcommand.
+pub fn run(args: SuppressArgs) -> crate::CommandFuture {
     Box::pin(async move {
-        match asked.act {
-            Act::Add(add) => add.run().await,
-            Act::Remove(remove) => remove.run().await,
-            Act::Verify(verify) => verify.run().await,
-            Act::BulkAdd(bulk) => bulk.run().await,
-            Act::BulkRemove(bulk) => bulk.run().await,
-            Act::Search(search) => search.run().await,
-            Act::Export(export) => export.run().await,
-            Act::Import(import) => import.run().await,
+        match args.command {
+            SuppressCommand::Add(add) => add.run().await,
+            SuppressCommand::Remove(remove) => remove.run().await,
+            SuppressCommand::Verify(verify) => verify.run().await,
+            SuppressCommand::BulkAdd(bulk) => bulk.run().await,
+            SuppressCommand::BulkRemove(bulk) => bulk.run().await,
+            SuppressCommand::Search(search) => search.run().await,
+            SuppressCommand::Export(export) => export.run().await,
+            SuppressCommand::Import(import) => import.run().await,
         }
     })
 }
@@ -78,7 +79,7 @@ pub fn run(asked: SuppressArgs) -> crate::Run {
 // === impl Origin ===
 
 impl Origin {
-    fn word(self) -> String {
+    fn api_name(self) -> String {
         match self {
             Origin::Consumer => "consumer".into(),
             Origin::Company => "company".into(),

@@ -1,17 +1,17 @@
-//! `--dry-run`: what each column of a file means, and how many numbers it has.
+//! The `--dry-run` output of a bulk upload: the meaning of each column, and the count of numbers.
 
 use anyhow::Result;
-use dnc_optouts::file::opt_outs::Survey;
+use dnc_optouts::file::opt_outs::ScanReport;
 use serde_json::json;
 
 use crate::args::Output;
 use crate::output;
 
 /// Prints the preview.
-pub fn print(how: Output, survey: &Survey) -> Result<()> {
+pub fn print(format: Output, survey: &ScanReport) -> Result<()> {
     let columns: Vec<_> = survey.columns.iter().map(|(name, meaning)| vec![name.clone(), meaning.clone()]).collect();
     let (numbers, invalid) = (survey.numbers - survey.invalid, survey.invalid);
-    if how != Output::Text {
+    if format != Output::Text {
         let columns: Vec<_> = columns.iter().map(|column| json!({ "name": column[0], "meaning": column[1] })).collect();
         return output::json(
             &json!({ "columns": columns, "numbers": numbers, "invalid": invalid, "diagnostics": survey.warnings }),

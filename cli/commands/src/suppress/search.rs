@@ -1,16 +1,16 @@
-//! Entries by what they say.
+//! `dnc suppress search`: finds opt-outs by their fields.
 
 use std::process::ExitCode;
 
 use anyhow::Result;
 use dnc_proto::v1::{SearchSuppressionsRequest, Suppression};
 
-use crate::args::Caller;
-use crate::pages::Pages;
-use crate::{client, output, plain};
+use crate::args::ClientArgs;
+use crate::pages::PagingArgs;
+use crate::{connect, output, sanitize};
 
 #[derive(clap::Args)]
-pub struct Search {
+pub struct SuppressSearchArgs {
     /// Only opt-outs for this phone number.
     #[arg(long, value_name = "NUMBER", default_value = "")]
     number: String,
@@ -39,16 +39,16 @@ pub struct Search {
     #[arg(long, value_name = "NAME", default_value = "")]
     registry: String,
     #[command(flatten)]
-    pages: Pages,
+    paging: PagingArgs,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
-// === impl Search ===
+// === impl SuppressSearchArgs ===
 
-impl Search {
+impl SuppressSearchArgs {
     pub async fn run(self) -> Result<ExitCode> {
-        let client = client(&self.caller)?;
+        let client = connect(&self.client_args)?;
         let request = SearchSuppressionsRequest {
             number: self.number,
             prefix: self.prefix,
@@ -61,41 +61,41 @@ impl Search {
             registry: self.registry,
             ..Default::default()
         };
-        let ask = async |limit, cursor| {
+        let fetch_page = async |limit, cursor| {
             let page =
                 client.search_suppressions(SearchSuppressionsRequest { limit, cursor, ..request.clone() }).await?;
             Ok((page.suppressions, page.cursor))
         };
-        self.pages.show(self.caller.output, "suppressions", ask, table).await?;
+        self.paging.print(self.client_args.output, "suppressions", fetch_page, print_table).await?;
         Ok(ExitCode::SUCCESS)
     }
 }
 
-fn table(found: &[Suppression]) -> Result<()> {
-    let is_removed = found.iter().any(|entry| entry.removal.is_some());
-    let mut head = vec!["NUMBER", "REGISTRY", "SCOPE", "ADDED", "BY", "EXPIRES", "VERIFIED", "ENTRY"];
-    let has_date = found.iter().any(|entry| !entry.requested_at.is_empty());
-    head.extend(has_date.then_some("REQUESTED"));
-    head.extend(if is_removed { vec!["REMOVED", "BY", "WHY"] } else { vec!["REASON"] });
+fn print_table(entries: &[Suppression]) -> Result<()> {
+    let is_removed = entries.iter().any(|entry| entry.removal.is_some());
+    let mut header = vec!["NUMBER", "REGISTRY", "SCOPE", "ADDED", "BY", "EXPIRES", "VERIFIED", "ENTRY"];
+    let has_date = entries.iter().any(|entry| !entry.requested_at.is_empty());
+    header.extend(has_date.then_some("REQUESTED"));
+    header.extend(if is_removed { vec!["REMOVED", "BY", "WHY"] } else { vec!["REASON"] });
     let row = |entry: &Suppression| {
         let mut row = vec![
             entry.phone_number.clone(),
             entry.registry.clone(),
-            plain(&entry.scope),
+            sanitize(&entry.scope),
             entry.added_at.clone(),
-            plain(&entry.added_by),
-            plain(&entry.expires_at),
+            sanitize(&entry.added_by),
+            sanitize(&entry.expires_at),
             entry.last_verified_at.clone(),
             entry.suppression_id.clone(),
         ];
-        row.extend(has_date.then(|| plain(&entry.requested_at)));
+        row.extend(has_date.then(|| sanitize(&entry.requested_at)));
         match &entry.removal {
             Some(removal) => {
-                row.extend([removal.removed_at.clone(), plain(&removal.removed_by), plain(&removal.reason)]);
+                row.extend([removal.removed_at.clone(), sanitize(&removal.removed_by), sanitize(&removal.reason)]);
             }
-            None => row.push(plain(&entry.reason)),
+            None => row.push(sanitize(&entry.reason)),
         }
         row
     };
-    output::table(&head, &found.iter().map(row).collect::<Vec<_>>())
+    output::table(&header, &entries.iter().map(row).collect::<Vec<_>>())
 }

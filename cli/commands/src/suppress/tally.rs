@@ -1,4 +1,4 @@
-//! What came of the lines of a file, counted and printed.
+//! Counts and prints the per-line outcomes of a bulk opt-out upload.
 
 use anyhow::Result;
 use dnc_optouts::file::opt_outs::Line;
@@ -10,132 +10,145 @@ use crate::args::Output;
 use crate::output;
 use crate::rejects::RejectFile;
 
-/// Failed lines that are printed before the rest is only counted.
-const SHOWN: usize = 20;
+/// Further failed lines are only counted.
+const MAX_REPORTED_LINES: usize = 20;
 
-/// What is done with the numbers of a file.
+/// The operation that an upload applies to each number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BulkOperation {
     Add,
     Remove,
 }
 
-/// What came of the lines so far.
+/// The outcomes of the lines so far.
 #[derive(Default)]
 pub struct Tally {
-    /// Numbers that are in, or whose removal is done.
+    /// Numbers that were added or removed successfully.
     pub acknowledged: u64,
     removed: u64,
     kept: u64,
-    /// Lines that were refused, here or there, and will be again.
-    refused: u64,
-    /// Numbers that are not done, and can be.
+    /// Lines that were rejected locally or by the router. A retry would fail again.
+    rejected: u64,
+    /// Numbers that were not applied, and can be retried.
     not_done: u64,
-    /// Numbers that may be done.
+    /// Numbers that may or may not have been applied.
     unknown: u64,
-    open: Vec<(u64, &'static str, String)>,
+    failures: Vec<(u64, &'static str, String)>,
 }
 
-/// Whether a number may be settled by sending it again.
-pub fn is_open(result: &SuppressionResult) -> bool {
+/// Whether sending the number again could give it a final outcome.
+pub fn is_retryable(result: &SuppressionResult) -> bool {
     matches!(result.outcome(), WriteOutcome::NotDone | WriteOutcome::Unknown)
 }
 
 // === impl Tally ===
 
 impl Tally {
-    /// Counts what a router says of a line.
-    pub fn add(&mut self, line: &Line, result: SuppressionResult, rejects: &mut RejectFile) -> Result<()> {
+    /// Records the router's result for a line.
+    pub fn record(&mut self, line: &Line, result: SuppressionResult, rejects: &mut RejectFile) -> Result<()> {
         self.removed += result.removed;
         self.kept += result.kept;
-        let (count, word) = match result.outcome() {
+        let (count, outcome) = match result.outcome() {
             WriteOutcome::Acknowledged => {
                 self.acknowledged += 1;
                 return Ok(());
             }
-            WriteOutcome::Refused => (&mut self.refused, "refused"),
+            WriteOutcome::Refused => (&mut self.rejected, "refused"),
             WriteOutcome::NotDone => (&mut self.not_done, "not done"),
             WriteOutcome::Unknown | WriteOutcome::Unspecified => (&mut self.unknown, "unknown"),
         };
         *count += 1;
-        self.name(line, word, result.diagnostic.as_ref().map_or(result.error, crate::advice::text), rejects)
+        self.record_failure(
+            line,
+            outcome,
+            result.diagnostic.as_ref().map_or(result.error, crate::advice::render),
+            rejects,
+        )
     }
 
-    /// Counts a line that has no number and should.
-    pub fn add_unread(&mut self, line: &Line, why: String, rejects: &mut RejectFile) -> Result<()> {
-        self.refused += 1;
-        self.name(line, "not read", why, rejects)
+    /// Records a line whose phone number could not be parsed.
+    pub fn record_invalid(&mut self, line: &Line, reason: String, rejects: &mut RejectFile) -> Result<()> {
+        self.rejected += 1;
+        self.record_failure(line, "not read", reason, rejects)
     }
 
-    /// Counts numbers that were sent, and no answer came.
-    pub fn add_unanswered(&mut self, numbers: usize) {
+    /// Records numbers that were sent but got no response.
+    pub fn record_no_response(&mut self, numbers: usize) {
         self.unknown += numbers as u64;
     }
 
-    /// Whether everything was done that was begun.
-    pub fn is_whole(&self) -> bool {
-        self.left() == 0
+    /// Whether every recorded line was acknowledged.
+    pub fn is_complete(&self) -> bool {
+        self.unacknowledged() == 0
     }
 
-    fn left(&self) -> u64 {
-        self.refused + self.not_done + self.unknown
+    fn unacknowledged(&self) -> u64 {
+        self.rejected + self.not_done + self.unknown
     }
 
-    fn name(&mut self, line: &Line, word: &'static str, why: String, rejects: &mut RejectFile) -> Result<()> {
-        rejects.add(|table| line.reject(table, &why))?;
-        if self.open.len() < SHOWN {
-            self.open.push((line.line, word, why));
+    fn record_failure(
+        &mut self,
+        line: &Line,
+        outcome: &'static str,
+        reason: String,
+        rejects: &mut RejectFile,
+    ) -> Result<()> {
+        rejects.add(|table| line.reject(table, &reason))?;
+        if self.failures.len() < MAX_REPORTED_LINES {
+            self.failures.push((line.line, outcome, reason));
         }
         Ok(())
     }
 
-    /// Prints it all; `numbers` is how many the file has, if that is known.
-    pub fn print(&self, deed: BulkOperation, how: Output, base: Uuid, numbers: Option<u64>) -> Result<()> {
-        if how != Output::Text {
-            let open =
-                self.open.iter().map(|(line, word, error)| json!({ "line": line, "outcome": word, "error": error }));
+    /// Prints the failed lines and the totals. `numbers` is the count of numbers in the file, if known.
+    pub fn print(&self, operation: BulkOperation, format: Output, upload_id: Uuid, numbers: Option<u64>) -> Result<()> {
+        if format != Output::Text {
+            let failures = self
+                .failures
+                .iter()
+                .map(|(line, outcome, error)| json!({ "line": line, "outcome": outcome, "error": error }));
             return output::json(&json!({
-                "request_id": base.to_string(), "acknowledged": self.acknowledged, "not_acknowledged": self.left(),
-                "refused": self.refused, "not_done": self.not_done, "unknown": self.unknown, "numbers": numbers,
-                "removed": self.removed, "kept": self.kept, "lines": open.collect::<Vec<_>>(),
+                "request_id": upload_id.to_string(), "acknowledged": self.acknowledged, "not_acknowledged": self.unacknowledged(),
+                "refused": self.rejected, "not_done": self.not_done, "unknown": self.unknown, "numbers": numbers,
+                "removed": self.removed, "kept": self.kept, "lines": failures.collect::<Vec<_>>(),
             }));
         }
-        for (line, word, error) in &self.open {
-            output::line(format_args!("line {line}: {word}: {error}"))?;
+        for (line, outcome, error) in &self.failures {
+            output::line(format_args!("line {line}: {outcome}: {error}"))?;
         }
-        self.words(deed, numbers).into_iter().try_for_each(output::line)
+        self.summary_lines(operation, numbers).into_iter().try_for_each(output::line)
     }
 
-    fn words(&self, deed: BulkOperation, numbers: Option<u64>) -> Vec<String> {
-        let shown = output::thousands;
-        let done = match deed {
+    fn summary_lines(&self, operation: BulkOperation, numbers: Option<u64>) -> Vec<String> {
+        let thousands = output::thousands;
+        let verb = match operation {
             BulkOperation::Add => "added",
             BulkOperation::Remove => "processed",
         };
-        let mut words = Vec::new();
-        for (count, what) in [
-            (self.refused, "rejected".to_owned()),
-            (self.not_done, format!("not {done} yet")),
-            (self.unknown, format!("may have been {done}: no response in time")),
+        let mut lines = Vec::new();
+        for (count, label) in [
+            (self.rejected, "rejected".to_owned()),
+            (self.not_done, format!("not {verb} yet")),
+            (self.unknown, format!("may have been {verb}: no response in time")),
         ] {
             if count > 0 {
-                words.push(format!("{} {what}", shown(count)));
+                lines.push(format!("{} {label}", thousands(count)));
             }
         }
-        let of = match numbers {
-            Some(numbers) if numbers > self.acknowledged => format!(" of {}", shown(numbers)),
+        let of_total = match numbers {
+            Some(numbers) if numbers > self.acknowledged => format!(" of {}", thousands(numbers)),
             _ => String::new(),
         };
-        words.push(match deed {
-            BulkOperation::Add => format!("{}{of} numbers added", shown(self.acknowledged)),
+        lines.push(match operation {
+            BulkOperation::Add => format!("{}{of_total} numbers added", thousands(self.acknowledged)),
             BulkOperation::Remove => format!(
-                "{}{of} numbers processed: {} entries removed, {} newer entries kept",
-                shown(self.acknowledged),
-                shown(self.removed),
-                shown(self.kept)
+                "{}{of_total} numbers processed: {} entries removed, {} newer entries kept",
+                thousands(self.acknowledged),
+                thousands(self.removed),
+                thousands(self.kept)
             ),
         });
-        words
+        lines
     }
 }
 
@@ -144,23 +157,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_in_what_is_not_and_what_is_not_known_are_told_apart() {
+    fn summary_separates_added_failed_and_unknown() {
         let line = Line { line: 1, number: Ok("2015550100".parse().unwrap()), cells: Vec::new().into() };
         let mut tally = Tally::default();
         for outcome in
             [WriteOutcome::Acknowledged, WriteOutcome::Acknowledged, WriteOutcome::NotDone, WriteOutcome::Refused]
         {
             let result = SuppressionResult { outcome: outcome.into(), ..SuppressionResult::default() };
-            tally.add(&line, result, &mut RejectFile::new(None)).unwrap();
+            tally.record(&line, result, &mut RejectFile::new(None)).unwrap();
         }
-        tally.add_unanswered(2_000);
-        let words = [
+        tally.record_no_response(2_000);
+        let expected = [
             "1 rejected",
             "1 not added yet",
             "2,000 may have been added: no response in time",
             "2 of 5,000 numbers added",
         ];
-        assert_eq!(tally.words(BulkOperation::Add, Some(5_000)), words);
-        assert!(!tally.is_whole());
+        assert_eq!(tally.summary_lines(BulkOperation::Add, Some(5_000)), expected);
+        assert!(!tally.is_complete());
     }
 }

@@ -1,4 +1,7 @@
-//! `dnc tenant`: who asks, which lists they are answered from, and which must cover a number.
+//! `dnc tenant`: manages tenants, the companies that check numbers.
+//!
+//! A tenant's subscriptions (`holds` in the API) select the shared lists that its checks use. Its requirements
+//! (`requires`) name the registries that must cover a number before it can be CLEAR.
 
 mod settings;
 
@@ -14,77 +17,77 @@ use dnc_proto::v1::{
 };
 
 use self::settings::SettingFlags;
-use super::explain;
-use crate::args::{Caller, Output};
+use super::user_error;
+use crate::args::{ClientArgs, Output};
 use crate::output;
 
 /// Arguments of `dnc tenant`.
 #[derive(clap::Args)]
 pub struct TenantArgs {
     #[command(subcommand)]
-    act: Act,
+    command: TenantCommand,
 }
 
 #[derive(Subcommand)]
-enum Act {
+enum TenantCommand {
     /// List all tenants.
     List {
         #[command(flatten)]
-        caller: Caller,
+        client_args: ClientArgs,
     },
     /// Show a tenant's subscriptions and required registries.
     Show {
         /// Tenant name.
         name: String,
         #[command(flatten)]
-        caller: Caller,
+        client_args: ClientArgs,
     },
     /// Show all settings of a tenant. The tenant's own keys may do this too.
     Settings {
         /// Tenant name.
         name: String,
         #[command(flatten)]
-        caller: Caller,
+        client_args: ClientArgs,
     },
     /// Create a tenant. By default, it has no subscriptions and requires a federal registry.
-    Create(Create),
+    Create(CreateArgs),
     /// Change a tenant's settings.
     ///
     /// Subscriptions and required registries are added to the existing ones. To replace them, pass `nothing` first:
     /// `--subscribe nothing --subscribe federal=TX`.
-    Update(Box<Update>),
+    Update(Box<UpdateArgs>),
 }
 
 #[derive(clap::Args)]
-struct Create {
+struct CreateArgs {
     /// Tenant name: lowercase letters, digits, '-', '_' and '.'.
     name: String,
     #[command(flatten)]
-    terms: TermFlags,
+    lists: SubscriptionFlags,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
 #[derive(clap::Args)]
-struct Update {
+struct UpdateArgs {
     /// Tenant name.
     name: String,
     /// Fail if the tenant has changed since this edition (resource version). By default, no edition is checked.
     #[arg(long, visible_alias = "resource-version", value_name = "N", default_value_t = 0)]
     edition: u64,
     #[command(flatten)]
-    terms: TermFlags,
+    lists: SubscriptionFlags,
     /// Unsubscribe from a shared registry. Repeatable.
     #[arg(long, visible_alias = "unsubscribe", value_name = "REGISTRY")]
     drops: Vec<String>,
     #[command(flatten)]
     settings: SettingFlags,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
 #[derive(clap::Args, Default)]
-struct TermFlags {
+struct SubscriptionFlags {
     /// Subscribe to a shared registry: federal=all, federal=201,202 or federal=TX. Also accepts `everything` and
     /// `nothing`. Repeatable.
     #[arg(long, visible_alias = "subscribe", value_name = "REGISTRY=AREAS")]
@@ -98,98 +101,117 @@ struct TermFlags {
     requires_federal: Option<bool>,
 }
 
-/// Does what was asked.
-pub fn run(asked: TenantArgs) -> crate::Run {
+/// Runs the subcommand.
+pub fn run(args: TenantArgs) -> crate::CommandFuture {
     Box::pin(async move {
-        match asked.act {
-            Act::List { caller } => list(&caller).await?,
-            Act::Show { name, caller } => {
-                let client = super::client(&caller)?;
-                tell(
-                    &client.get_tenant(&name).await.map_err(explain).context("failed to read the tenant")?,
-                    caller.output,
+        match args.command {
+            TenantCommand::List { client_args } => list(&client_args).await?,
+            TenantCommand::Show { name, client_args } => {
+                let client = super::connect(&client_args)?;
+                print_tenant(
+                    &client.get_tenant(&name).await.map_err(user_error).context("failed to read the tenant")?,
+                    client_args.output,
                 )?;
             }
-            Act::Settings { name, caller } => {
-                let client = super::client(&caller)?.for_tenant(&name)?;
-                settings::show(
-                    &client.get_tenant_settings().await.map_err(explain).context("failed to read the settings")?,
-                    caller.output,
+            TenantCommand::Settings { name, client_args } => {
+                let client = super::connect(&client_args)?.for_tenant(&name)?;
+                settings::print(
+                    &client.get_tenant_settings().await.map_err(user_error).context("failed to read the settings")?,
+                    client_args.output,
                 )?;
             }
-            Act::Create(create) => self::create(create).await?,
-            Act::Update(update) => self::update(*update).await?,
+            TenantCommand::Create(create) => self::create(create).await?,
+            TenantCommand::Update(update) => self::update(*update).await?,
         }
         Ok(ExitCode::SUCCESS)
     })
 }
 
-async fn list(caller: &Caller) -> Result<()> {
-    let client = super::client(caller)?;
-    let answer = client.list_tenants().await.map_err(explain).context("failed to list the tenants")?;
-    match caller.output {
-        Output::Json | Output::Jsonl => output::list(caller.output, &answer, &answer.tenants),
-        Output::Text => table(&answer.tenants),
+async fn list(client_args: &ClientArgs) -> Result<()> {
+    let client = super::connect(client_args)?;
+    let response = client.list_tenants().await.map_err(user_error).context("failed to list the tenants")?;
+    match client_args.output {
+        Output::Json | Output::Jsonl => output::list(client_args.output, &response, &response.tenants),
+        Output::Text => print_table(&response.tenants),
     }
 }
 
-async fn create(asked: Create) -> Result<()> {
-    let client = super::client(&asked.caller)?;
-    let holds = asked.terms.holds()?;
-    let requires = asked.terms.requires(&Requires { federal: Some(true), registries: Vec::new() })?;
-    let request = CreateTenantRequest { name: asked.name, holds, requires };
-    let made = client.create_tenant(request).await.map_err(explain).context("failed to create the tenant")?;
-    tell(&made, asked.caller.output)
+async fn create(args: CreateArgs) -> Result<()> {
+    let client = super::connect(&args.client_args)?;
+    let subscriptions = args.lists.subscriptions()?;
+    let requires = args.lists.requirements(&Requires { federal: Some(true), registries: Vec::new() })?;
+    let request = CreateTenantRequest { name: args.name, holds: subscriptions, requires };
+    let created = client.create_tenant(request).await.map_err(user_error).context("failed to create the tenant")?;
+    print_tenant(&created, args.client_args.output)
 }
 
-async fn update(asked: Update) -> Result<()> {
-    let client = super::client(&asked.caller)?;
-    let mut edition = asked.edition;
-    let mut before = Requires::default();
-    if asked.terms.adds_to_requires() {
-        // The rest stays as it is now, and must still be so when this arrives.
-        let now = client.get_tenant(&asked.name).await.map_err(explain).context("failed to read the tenant")?;
-        before = now.requires.unwrap_or_default();
-        edition = if edition == 0 { now.edition } else { edition };
+async fn update(args: UpdateArgs) -> Result<()> {
+    let client = super::connect(&args.client_args)?;
+    let mut edition = args.edition;
+    let mut existing = Requires::default();
+    if args.lists.keeps_some_requirements() {
+        // Keep the other requirements. Sending the edition (resource version) that was read detects a concurrent
+        // change.
+        let current = client.get_tenant(&args.name).await.map_err(user_error).context("failed to read the tenant")?;
+        existing = current.requires.unwrap_or_default();
+        edition = if edition == 0 { current.edition } else { edition };
     }
-    let (holds, requires) = (asked.terms.holds()?, asked.terms.requires(&before)?);
-    let some = holds.as_ref().is_some_and(|holds| !holds.everything);
-    let keep_held = !begins_anew(&asked.terms.holds);
-    let patch = asked.settings.into_patch();
+    let (subscriptions, requires) = (args.lists.subscriptions()?, args.lists.requirements(&existing)?);
+    let names_registries = subscriptions.as_ref().is_some_and(|subscriptions| !subscriptions.everything);
+    let keep_existing = !replaces_existing(&args.lists.holds);
+    let patch = args.settings.into_patch();
     if patch != TenantSettingsPatch::default() {
-        let patch = TenantSettingsPatch { edition, holds, requires, keep_held, drops: asked.drops, ..patch };
-        let changed = client.for_tenant(&asked.name)?.patch_tenant_settings(patch).await;
-        return settings::show(&changed.map_err(explain).context("failed to update the tenant")?, asked.caller.output);
+        let patch = TenantSettingsPatch {
+            edition,
+            holds: subscriptions,
+            requires,
+            keep_held: keep_existing,
+            drops: args.drops,
+            ..patch
+        };
+        let updated = client.for_tenant(&args.name)?.patch_tenant_settings(patch).await;
+        return settings::print(
+            &updated.map_err(user_error).context("failed to update the tenant")?,
+            args.client_args.output,
+        );
     }
     ensure!(
-        holds.is_some() || requires.is_some() || !asked.drops.is_empty(),
+        subscriptions.is_some() || requires.is_some() || !args.drops.is_empty(),
         "no settings to change; pass --subscribe, --unsubscribe, --declines, --requires or another flag from --help"
     );
-    let request = UpdateTenantRequest { name: asked.name, edition, holds, requires, keep_held, drops: asked.drops };
-    let changed = client.update_tenant(request).await.map_err(explain).context("failed to update the tenant")?;
-    if keep_held && some && changed.holds.as_ref().is_some_and(|holds| holds.everything) {
+    let request = UpdateTenantRequest {
+        name: args.name,
+        edition,
+        holds: subscriptions,
+        requires,
+        keep_held: keep_existing,
+        drops: args.drops,
+    };
+    let updated = client.update_tenant(request).await.map_err(user_error).context("failed to update the tenant")?;
+    if keep_existing && names_registries && updated.holds.as_ref().is_some_and(|subscriptions| subscriptions.everything)
+    {
         output::note(format_args!(
             "{} is still subscribed to everything; to limit it, use --subscribe nothing --subscribe REGISTRY=AREAS",
-            changed.name
+            updated.name
         ));
     }
-    tell(&changed, asked.caller.output)
+    print_tenant(&updated, args.client_args.output)
 }
 
-fn tell(tenant: &Tenant, how: Output) -> Result<()> {
-    match how {
+fn print_tenant(tenant: &Tenant, format: Output) -> Result<()> {
+    match format {
         Output::Json | Output::Jsonl => output::json(tenant),
-        Output::Text => table(std::slice::from_ref(tenant)),
+        Output::Text => print_table(std::slice::from_ref(tenant)),
     }
 }
 
-fn table(tenants: &[Tenant]) -> Result<()> {
+fn print_table(tenants: &[Tenant]) -> Result<()> {
     let row = |tenant: &Tenant| {
         vec![
             tenant.name.clone(),
             tenant.edition.to_string(),
-            holds(tenant.holds.as_ref()),
-            requires(tenant.requires.as_ref()),
+            format_subscriptions(tenant.holds.as_ref()),
+            format_requirements(tenant.requires.as_ref()),
         ]
     };
     let rows: Vec<_> = tenants.iter().map(row).collect();
@@ -199,91 +221,91 @@ fn table(tenants: &[Tenant]) -> Result<()> {
             output::line(format_args!("{name} declines {}", declines.join(", ")))?;
         }
         if !suspended.is_empty() {
-            output::line(format_args!("{name} is suspended: {}", super::plain(suspended)))?;
+            output::line(format_args!("{name} is suspended: {}", super::sanitize(suspended)))?;
         }
         crate::advice::notes(diagnostics, notes).iter().for_each(output::warning);
     }
     Ok(())
 }
 
-fn holds(holds: Option<&Holds>) -> String {
-    match holds {
-        Some(holds) if holds.everything => "everything".into(),
-        Some(holds) => or_nothing(&holds.registries.iter().map(shown).collect::<Vec<_>>()),
+fn format_subscriptions(subscriptions: Option<&Holds>) -> String {
+    match subscriptions {
+        Some(subscriptions) if subscriptions.everything => "everything".into(),
+        Some(subscriptions) => or_nothing(&subscriptions.registries.iter().map(format_areas).collect::<Vec<_>>()),
         None => "nothing".into(),
     }
 }
 
-fn requires(requires: Option<&Requires>) -> String {
+fn format_requirements(requires: Option<&Requires>) -> String {
     let requires = requires.cloned().unwrap_or_default();
     let federal = requires.federal().then(|| "a federal registry".to_owned());
-    or_nothing(&federal.into_iter().chain(requires.registries.iter().map(shown)).collect::<Vec<_>>())
+    or_nothing(&federal.into_iter().chain(requires.registries.iter().map(format_areas)).collect::<Vec<_>>())
 }
 
-fn shown(areas: &RegistryAreas) -> String {
-    let named: BTreeSet<Area> = areas.areas.iter().filter_map(|area| area.parse().ok()).collect();
-    let these = if areas.all { "all".into() } else { place::in_words(&named).join(",") };
-    format!("{}={these}", areas.registry)
+fn format_areas(areas: &RegistryAreas) -> String {
+    let parsed: BTreeSet<Area> = areas.areas.iter().filter_map(|area| area.parse().ok()).collect();
+    let summary = if areas.all { "all".into() } else { place::summarize_areas(&parsed).join(",") };
+    format!("{}={summary}", areas.registry)
 }
 
 fn or_nothing(parts: &[String]) -> String {
     if parts.is_empty() { "nothing".into() } else { parts.join(" ") }
 }
 
-// === impl TermFlags ===
+// === impl SubscriptionFlags ===
 
-impl TermFlags {
-    fn holds(&self) -> Result<Option<Holds>> {
+impl SubscriptionFlags {
+    fn subscriptions(&self) -> Result<Option<Holds>> {
         Ok(match self.holds.as_slice() {
             [] => None,
-            [one] if one == "everything" => Some(Holds { everything: true, registries: Vec::new() }),
-            given => Some(Holds { everything: false, registries: registries("--holds (--subscribe)", given)? }),
+            [only] if only == "everything" => Some(Holds { everything: true, registries: Vec::new() }),
+            values => Some(Holds { everything: false, registries: parse_registries("--holds (--subscribe)", values)? }),
         })
     }
 
-    /// Whether something of what is required stays as it was.
-    fn adds_to_requires(&self) -> bool {
-        let gives = !self.requires.is_empty() || self.requires_federal.is_some();
-        gives && !(begins_anew(&self.requires) && self.requires_federal.is_some())
+    /// Whether the flags change only part of the requirements, so that the existing ones are needed.
+    fn keeps_some_requirements(&self) -> bool {
+        let is_set = !self.requires.is_empty() || self.requires_federal.is_some();
+        is_set && !(replaces_existing(&self.requires) && self.requires_federal.is_some())
     }
 
-    fn requires(&self, before: &Requires) -> Result<Option<Requires>> {
+    fn requirements(&self, existing: &Requires) -> Result<Option<Requires>> {
         if self.requires.is_empty() && self.requires_federal.is_none() {
             return Ok(None);
         }
         let registries = match self.requires.as_slice() {
-            given if begins_anew(given) => registries("--requires", given)?,
-            given => both(&before.registries, registries("--requires", given)?),
+            values if replaces_existing(values) => parse_registries("--requires", values)?,
+            values => merge_registries(&existing.registries, parse_registries("--requires", values)?),
         };
-        Ok(Some(Requires { federal: self.requires_federal.or(before.federal), registries }))
+        Ok(Some(Requires { federal: self.requires_federal.or(existing.federal), registries }))
     }
 }
 
-/// Whether what is given is all: it begins with nothing.
-fn begins_anew(given: &[String]) -> bool {
-    given.first().is_some_and(|first| first == "nothing")
+/// Whether the values start with `nothing`, and so replace the existing list instead of adding to it.
+fn replaces_existing(values: &[String]) -> bool {
+    values.first().is_some_and(|first| first == "nothing")
 }
 
-/// Registries with others added, each with the areas of both.
-fn both(before: &[RegistryAreas], more: Vec<RegistryAreas>) -> Vec<RegistryAreas> {
-    let mut all = before.to_vec();
-    for added in more {
-        let Some(known) = all.iter_mut().find(|known| known.registry == added.registry) else {
-            all.push(added);
+/// Merges two lists of registries. A registry that is in both gets the union of its areas.
+fn merge_registries(existing: &[RegistryAreas], additions: Vec<RegistryAreas>) -> Vec<RegistryAreas> {
+    let mut merged = existing.to_vec();
+    for added in additions {
+        let Some(entry) = merged.iter_mut().find(|entry| entry.registry == added.registry) else {
+            merged.push(added);
             continue;
         };
-        known.all |= added.all;
-        let new: Vec<String> = added.areas.into_iter().filter(|area| !known.areas.contains(area)).collect();
-        known.areas.extend(new);
-        if known.all {
-            known.areas.clear();
+        entry.all |= added.all;
+        let new: Vec<String> = added.areas.into_iter().filter(|area| !entry.areas.contains(area)).collect();
+        entry.areas.extend(new);
+        if entry.all {
+            entry.areas.clear();
         }
     }
-    all
+    merged
 }
 
-fn registries(flag: &str, given: &[String]) -> Result<Vec<RegistryAreas>> {
-    let read = |text: &String| {
+fn parse_registries(flag: &str, values: &[String]) -> Result<Vec<RegistryAreas>> {
+    let parse = |text: &String| {
         let Some((registry, areas)) = text.split_once('=') else {
             bail!("{flag} needs a registry and its areas, such as federal=all or federal=201,202");
         };
@@ -291,41 +313,44 @@ fn registries(flag: &str, given: &[String]) -> Result<Vec<RegistryAreas>> {
         let areas = if all { Vec::new() } else { areas.split(',').map(|area| area.trim().to_owned()).collect() };
         Ok(RegistryAreas { registry: registry.into(), all, areas })
     };
-    given.iter().skip(usize::from(begins_anew(given))).map(read).collect()
+    values.iter().skip(usize::from(replaces_existing(values))).map(parse).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn flags(holds: &[&str], requires: &[&str], requires_federal: Option<bool>) -> TermFlags {
-        let owned = |given: &[&str]| given.iter().map(|text| text.to_string()).collect();
-        TermFlags { holds: owned(holds), requires: owned(requires), requires_federal }
+    fn flags(subscriptions: &[&str], requires: &[&str], requires_federal: Option<bool>) -> SubscriptionFlags {
+        let owned = |values: &[&str]| values.iter().map(|text| text.to_string()).collect();
+        SubscriptionFlags { holds: owned(subscriptions), requires: owned(requires), requires_federal }
     }
 
     #[test]
-    fn registries_are_read_with_their_areas() {
-        assert_eq!(flags(&[], &[], None).holds().unwrap(), None);
-        assert!(flags(&["everything"], &[], None).holds().unwrap().unwrap().everything);
-        assert_eq!(flags(&["nothing"], &[], None).holds().unwrap(), Some(Holds::default()));
-        let holds = flags(&["federal=201,202", "tx=all"], &[], None).holds().unwrap().unwrap();
-        let read: Vec<String> = holds.registries.iter().map(shown).collect();
-        assert_eq!(read, ["federal=201,202", "tx=all"]);
-        assert!(flags(&["federal"], &[], None).holds().is_err());
+    fn parses_registries_with_their_areas() {
+        assert_eq!(flags(&[], &[], None).subscriptions().unwrap(), None);
+        assert!(flags(&["everything"], &[], None).subscriptions().unwrap().unwrap().everything);
+        assert_eq!(flags(&["nothing"], &[], None).subscriptions().unwrap(), Some(Holds::default()));
+        let subscriptions = flags(&["federal=201,202", "tx=all"], &[], None).subscriptions().unwrap().unwrap();
+        let formatted: Vec<String> = subscriptions.registries.iter().map(format_areas).collect();
+        assert_eq!(formatted, ["federal=201,202", "tx=all"]);
+        assert!(flags(&["federal"], &[], None).subscriptions().is_err());
     }
 
     #[test]
-    fn what_the_flags_do_not_say_of_requirements_stays() {
-        let before = Requires { federal: Some(true), registries: registries("", &["tx=all".into()]).unwrap() };
-        assert_eq!(flags(&[], &[], None).requires(&before).unwrap(), None);
-        let federal = flags(&[], &[], Some(false)).requires(&before).unwrap().unwrap();
-        assert_eq!(federal, Requires { federal: Some(false), ..before.clone() });
+    fn unspecified_requirements_are_kept() {
+        let existing = Requires { federal: Some(true), registries: parse_registries("", &["tx=all".into()]).unwrap() };
+        assert_eq!(flags(&[], &[], None).requirements(&existing).unwrap(), None);
+        let federal = flags(&[], &[], Some(false)).requirements(&existing).unwrap().unwrap();
+        assert_eq!(federal, Requires { federal: Some(false), ..existing.clone() });
         let nothing = flags(&[], &["nothing"], None);
-        assert!(nothing.adds_to_requires());
-        assert_eq!(nothing.requires(&before).unwrap(), Some(Requires { federal: Some(true), registries: Vec::new() }));
-        let required = |given: &[&str]| {
-            let registries = flags(&[], given, None).requires(&before).unwrap().unwrap().registries;
-            registries.iter().map(shown).collect::<Vec<_>>()
+        assert!(nothing.keeps_some_requirements());
+        assert_eq!(
+            nothing.requirements(&existing).unwrap(),
+            Some(Requires { federal: Some(true), registries: Vec::new() })
+        );
+        let required = |values: &[&str]| {
+            let registries = flags(&[], values, None).requirements(&existing).unwrap().unwrap().registries;
+            registries.iter().map(format_areas).collect::<Vec<_>>()
         };
         assert_eq!(required(&["dncl=416", "tx=512"]), ["tx=all", "dncl=416"]);
         assert_eq!(required(&["nothing", "dncl=416"]), ["dncl=416"]);

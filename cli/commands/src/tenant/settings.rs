@@ -4,9 +4,9 @@ use anyhow::{Context, Result};
 use clap::builder::NonEmptyStringValueParser;
 use dnc_proto::v1::{ExemptionSource, TenantSettings, TenantSettingsPatch};
 
-use super::{holds, requires};
+use super::{format_requirements, format_subscriptions};
 use crate::args::Output;
-use crate::{output, plain};
+use crate::{output, sanitize};
 
 #[derive(clap::Args)]
 pub struct SettingFlags {
@@ -33,7 +33,7 @@ pub struct SettingFlags {
     #[arg(long, value_name = "true|false", num_args = 1)]
     opt_outs_across_campaigns: Option<bool>,
     /// Apply a source's exemptions only if it was imported in the last DAYS days. 0 removes the limit. Repeatable.
-    #[arg(long, value_name = "SOURCE=DAYS", value_parser = source_age)]
+    #[arg(long, value_name = "SOURCE=DAYS", value_parser = parse_source_age)]
     exemption_max_age: Vec<(String, u32)>,
     /// The company's legal name. Reports show it, and it is the seller of reported calls that name none.
     #[arg(long, value_name = "NAME")]
@@ -68,13 +68,13 @@ impl SettingFlags {
     }
 }
 
-fn source_age(text: &str) -> Result<(String, u32)> {
+fn parse_source_age(text: &str) -> Result<(String, u32)> {
     let parsed = text.rsplit_once('=').and_then(|(source, days)| Some((source.to_owned(), days.parse().ok()?)));
     parsed.context("expected a source and a number of days, such as crm=3")
 }
 
-pub fn show(settings: &TenantSettings, how: Output) -> Result<()> {
-    if how != Output::Text {
+pub fn print(settings: &TenantSettings, format: Output) -> Result<()> {
+    if format != Output::Text {
         return output::json(settings);
     }
     let source = |ExemptionSource { name, max_age_days, imported_on, .. }: &ExemptionSource| {
@@ -85,9 +85,9 @@ pub fn show(settings: &TenantSettings, how: Output) -> Result<()> {
         ("tenant", settings.tenant.clone()),
         ("company name", settings.company_name.clone()),
         ("edition", settings.edition.to_string()),
-        ("subscriptions", holds(settings.holds.as_ref())),
+        ("subscriptions", format_subscriptions(settings.holds.as_ref())),
         ("declines", settings.declines.join(", ")),
-        ("requires", requires(settings.requires.as_ref())),
+        ("requires", format_requirements(settings.requires.as_ref())),
         ("brands", settings.brands.join("; ")),
         ("campaigns", settings.campaigns.join("; ")),
         ("opt-outs across campaigns", settings.opt_outs_across_campaigns.to_string()),
@@ -97,7 +97,7 @@ pub fn show(settings: &TenantSettings, how: Output) -> Result<()> {
         ("suspended", settings.suspended.clone()),
     ];
     rows.extend(settings.require_tenant.then(|| ("require tenant", "true".to_owned())));
-    let rows: Vec<_> = rows.into_iter().map(|(name, value)| vec![name.to_owned(), plain(&value)]).collect();
+    let rows: Vec<_> = rows.into_iter().map(|(name, value)| vec![name.to_owned(), sanitize(&value)]).collect();
     output::table(&["SETTING", "VALUE"], &rows)?;
     crate::advice::notes(&settings.diagnostics, &settings.notes).iter().for_each(output::warning);
     Ok(())

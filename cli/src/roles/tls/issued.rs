@@ -1,4 +1,4 @@
-//! A certificate of the cluster's own CA: it ends soon, and is replaced by itself long before.
+//! Short-lived certificates from the cluster's own CA, which are renewed automatically well before they expire.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
@@ -11,73 +11,83 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
-use super::join::Member;
+use super::join::CertificateClient;
 
-/// How often it is looked whether it is time. By the clock: a machine can sleep for days.
-const LOOK: Duration = Duration::from_secs(2);
-/// After a renewal that failed, or was by another CA than the first, it is tried again after this time, then after twice as long, and so on up to the longest.
-const PAUSE: Duration = Duration::from_secs(10);
-const LONGEST_PAUSE: Duration = Duration::from_secs(3_600);
-/// The part of its life after which a certificate is replaced: two thirds, and not the same for all that were made at a time.
-const SHARE: std::ops::Range<f64> = 0.62..0.70;
+/// How often to check whether renewal is due. This polls the wall clock, because a machine can be suspended for days.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// The first retry delay after a renewal that failed or was not signed by the first CA in `tls.ca`. It doubles up to
+/// `MAX_RETRY_DELAY`.
+const MIN_RETRY_DELAY: Duration = Duration::from_secs(10);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(3_600);
+/// The fraction of its lifetime after which a certificate is renewed: about 2/3, with jitter so that certificates
+/// issued together are not renewed together.
+const RENEWAL_FRACTION: std::ops::Range<f64> = 0.62..0.70;
 
-/// A certificate in use, and where the next one comes from.
-pub struct Issued {
-    /// How connections are secured with it.
+/// A certificate in use, and the means to renew it.
+pub struct ManagedCertificate {
+    /// The TLS configuration that uses the certificate.
     pub tls: Tls,
     source: Source,
-    by: By,
+    renewer: Renewer,
 }
 
-enum By {
-    OwnCa(OwnCa),
-    Voters(Member),
+enum Renewer {
+    LocalCa(LocalCa),
+    Voters(CertificateClient),
 }
 
-/// A voter's way to its certificates: it makes them.
+/// The CA with which a meta voter issues its own certificates.
 #[derive(Clone)]
-pub struct OwnCa {
+pub struct LocalCa {
     /// The CA.
     pub issuer: Issuer,
-    /// The voter's name in them.
+    /// The voter's name in its certificates.
     pub name: String,
-    /// Where it is reached.
+    /// The host names and IP addresses that peers use to reach the voter.
     pub hosts: Vec<String>,
 }
 
-// === impl Issued ===
+// === impl ManagedCertificate ===
 
-impl Issued {
-    /// Makes the first certificate of a voter. Others are held against the CAs of this file.
-    pub fn by_own_ca(own: OwnCa, ca: &Path, mode: Mode) -> Result<Issued> {
-        let pem = own.make()?;
-        Issued::open(pem, ca.to_owned(), mode, &[Role::Meta], By::OwnCa(own))
+impl ManagedCertificate {
+    /// Issues a voter's first certificate. Peers are verified against the CAs in the file `ca`.
+    pub fn from_local_ca(local_ca: LocalCa, ca: &Path, mode: Mode) -> Result<ManagedCertificate> {
+        let pem = local_ca.issue()?;
+        ManagedCertificate::open(pem, ca.to_owned(), mode, &[Role::Meta], Renewer::LocalCa(local_ca))
     }
 
-    /// Takes a certificate into use that a voter has issued.
-    pub fn by_voters(pem: String, member: Member) -> Result<Issued> {
-        Issued::open(pem, member.ca.clone(), member.mode, member.roles, By::Voters(member))
+    /// Loads a certificate that a voter issued.
+    pub fn from_voters(pem: String, client: CertificateClient) -> Result<ManagedCertificate> {
+        ManagedCertificate::open(pem, client.ca.clone(), client.mode, client.roles, Renewer::Voters(client))
     }
 
-    fn open(pem: String, ca: PathBuf, mode: Mode, roles: &'static [Role], by: By) -> Result<Issued> {
+    fn open(
+        pem: String,
+        ca: PathBuf,
+        mode: Mode,
+        roles: &'static [Role],
+        renewer: Renewer,
+    ) -> Result<ManagedCertificate> {
         let source = Source::issued(pem, ca);
         let tls = Tls::open(source.clone(), mode, roles).context("failed to load the issued certificate")?;
-        Ok(Issued { tls, source, by })
+        Ok(ManagedCertificate { tls, source, renewer })
     }
 
-    /// Replaces it whenever two thirds of its life are over, or another CA stands first in `tls.ca`, for ever.
+    /// Renews the certificate whenever about 2/3 of its lifetime has passed, or its CA is no longer the first in
+    /// `tls.ca`. Never returns.
     pub async fn keep_renewed(self) {
         let failing = metrics::gauge!("dnc_certificate_renewal_failing");
-        let of_first_ca = metrics::gauge!("dnc_certificate_of_first_ca");
+        let first_ca_gauge = metrics::gauge!("dnc_certificate_of_first_ca");
         failing.set(0.0);
-        let (mut share, mut next_try) = (rand::random_range(SHARE), Instant::now());
-        let mut backoff = RetryPolicy::exact(PAUSE, LONGEST_PAUSE).backoff();
+        let (mut fraction, mut next_try) = (rand::random_range(RENEWAL_FRACTION), Instant::now());
+        let mut backoff = RetryPolicy::exact(MIN_RETRY_DELAY, MAX_RETRY_DELAY).backoff();
         loop {
-            sleep(LOOK).await;
-            let is_old = self.tls.certificates().0.is_some_and(|own| is_due(&own, share, SystemTime::now()));
-            let is_of_first_ca = self.tls.is_of_first_ca();
-            of_first_ca.set(u8::from(is_of_first_ca));
-            if is_of_first_ca && !is_old {
+            sleep(POLL_INTERVAL).await;
+            let needs_renewal =
+                self.tls.certificates().0.is_some_and(|cert| is_renewal_due(&cert, fraction, SystemTime::now()));
+            let signed_by_first_ca = self.tls.is_signed_by_first_ca();
+            first_ca_gauge.set(u8::from(signed_by_first_ca));
+            if signed_by_first_ca && !needs_renewal {
                 failing.set(0.0);
                 backoff.reset();
                 continue;
@@ -85,22 +95,22 @@ impl Issued {
             if Instant::now() < next_try {
                 continue;
             }
-            if !is_of_first_ca && backoff.peek() > PAUSE {
+            if !signed_by_first_ca && backoff.peek() > MIN_RETRY_DELAY {
                 warn!(
                     "this process's certificate is not signed by the first CA in tls.ca; put the voters' \
                      issuer_cert first in that file"
                 );
             }
-            match self.by.next(&self.tls).await {
+            match self.renewer.renew(&self.tls).await {
                 Ok(pem) => {
                     self.source.replace(pem);
                     failing.set(0.0);
                     info!("certificate renewed");
-                    share = rand::random_range(SHARE);
+                    fraction = rand::random_range(RENEWAL_FRACTION);
                 }
-                Err(why) => {
+                Err(error) => {
                     failing.set(1.0);
-                    warn!("failed to renew the certificate, will retry: {why:#}");
+                    warn!("failed to renew the certificate, will retry: {error:#}");
                 }
             }
             next_try = Instant::now() + backoff.next_delay();
@@ -108,31 +118,36 @@ impl Issued {
     }
 }
 
-/// Whether this part of its life is over, or it has not begun: then it was made while a clock was wrong.
-fn is_due(certificate: &Certificate, share: f64, now: SystemTime) -> bool {
-    let life = certificate.not_after.duration_since(certificate.not_before).unwrap_or_default();
-    now < certificate.not_before || now >= certificate.not_before + life.mul_f64(share)
+/// Whether `fraction` of the certificate's lifetime has passed, or it is not valid yet, which means that a clock was
+/// wrong when it was issued.
+fn is_renewal_due(certificate: &Certificate, fraction: f64, now: SystemTime) -> bool {
+    let lifetime = certificate.not_after.duration_since(certificate.not_before).unwrap_or_default();
+    now < certificate.not_before || now >= certificate.not_before + lifetime.mul_f64(fraction)
 }
 
-// === impl By ===
+// === impl Renewer ===
 
-impl By {
-    async fn next(&self, present: &Tls) -> Result<String> {
+impl Renewer {
+    async fn renew(&self, current: &Tls) -> Result<String> {
         match self {
-            By::OwnCa(own) => {
-                let own = own.clone();
-                spawn_blocking(move || own.make()).await?
+            Renewer::LocalCa(local_ca) => {
+                let local_ca = local_ca.clone();
+                spawn_blocking(move || local_ca.issue()).await?
             }
-            By::Voters(member) => member.renew(present).await,
+            Renewer::Voters(client) => client.renew(current).await,
         }
     }
 }
 
-// === impl OwnCa ===
+// === impl LocalCa ===
 
-impl OwnCa {
-    /// Blocks.
-    fn make(&self) -> Result<String> {
-        Ok(self.issuer.for_voter(&self.name, &self.hosts).context("failed to issue this voter's certificate")?.pem())
+impl LocalCa {
+    /// Returns a new certificate and key as PEM. Does blocking I/O.
+    fn issue(&self) -> Result<String> {
+        Ok(self
+            .issuer
+            .issue_for_voter(&self.name, &self.hosts)
+            .context("failed to issue this voter's certificate")?
+            .pem())
     }
 }

@@ -1,5 +1,5 @@
-//! How a node or a router comes to its certificate: it makes a key, and has a voter certify it. The first time it shows a join token,
-//! afterwards the certificate that it has.
+//! Obtains a node's or router's certificate: the process generates a key and sends a signing request to a meta voter.
+//! It authenticates with a join token the first time, and with its current certificate afterward.
 
 use std::error::Error;
 use std::path::PathBuf;
@@ -11,7 +11,7 @@ use dnc_proto::internal::certificate_service_client::CertificateServiceClient;
 use dnc_proto::internal::join_service_client::JoinServiceClient;
 use dnc_proto::internal::{IssuedCertificate, JoinRequest, RenewRequest};
 use dnc_retry::RetryPolicy;
-use dnc_tls::issue::Request;
+use dnc_tls::issue::SigningRequest;
 use dnc_tls::{CaFile, Certificate, Mode, Role, Tls};
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Endpoint;
@@ -19,172 +19,173 @@ use tonic::{Response, Status};
 use tracing::{info, warn};
 
 use super::Identity;
-use super::issued::Issued;
+use super::issued::ManagedCertificate;
 use crate::cert::files;
 
-/// Time for one voter to answer, the opening of the connection included.
-const ANSWER: Duration = Duration::from_secs(5);
+/// Timeout for a request to one voter, including connection setup.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Delays between requests for the first certificate.
 const RETRY: RetryPolicy = RetryPolicy::jittered(Duration::from_millis(500), Duration::from_secs(10));
-/// It is said again this often that the process waits.
-const REMIND: Duration = Duration::from_secs(60);
+/// How often to repeat the warning that the process is waiting for its certificate.
+const WARN_INTERVAL: Duration = Duration::from_secs(60);
 
-/// A process that belongs to a cluster with a CA of its own.
+/// Requests a node's or router's certificates from the cluster's own CA.
 #[derive(Clone)]
-pub struct Member {
-    /// The roles that it may have; it joins with the first.
+pub struct CertificateClient {
+    /// The roles that the certificate may have. The process joins with the first.
     pub roles: &'static [Role],
-    /// Its name, for people and logs.
+    /// The process name, as shown in logs.
     pub name: String,
-    /// Where others reach it.
+    /// The host names and IP addresses that peers use to reach the process.
     pub hosts: Vec<String>,
-    /// Who issues certificates, each `host:port`.
+    /// The meta voters that issue certificates, as `host:port`.
     pub voters: Vec<String>,
-    /// The CAs that voters, and all others, are held against.
+    /// The file of CAs that voters and all other peers are verified against.
     pub ca: PathBuf,
-    /// The file with its join token.
-    pub token: PathBuf,
-    /// Whether it may speak with others in the clear. With voters it does not, where it is about certificates.
+    /// The file that contains the join token.
+    pub token_file: PathBuf,
+    /// Whether plaintext connections with peers are allowed. Certificate requests always use TLS.
     pub mode: Mode,
-    /// Where the certificate and its key are kept, so that the process starts while no voter answers.
-    pub kept: Option<PathBuf>,
+    /// Where to save the certificate and key, so that the process can start while no voter is reachable.
+    pub cert_path: Option<PathBuf>,
 }
 
-/// By what a voter knows a process.
-enum Shown<'a> {
+/// How a process authenticates to a voter.
+enum Credential<'a> {
     /// A join token.
     Token(String),
-    /// The certificate that it has.
+    /// The current certificate.
     Certificate(&'a Tls),
 }
 
-// === impl Member ===
+// === impl CertificateClient ===
 
-impl Member {
-    /// Finds what would have it wait for ever. Blocks.
-    pub fn check(&self) -> Result<()> {
+impl CertificateClient {
+    /// Rejects configuration errors that would make `join` retry forever. Does blocking I/O.
+    pub fn validate(&self) -> Result<()> {
         ensure!(
             !self.ca.as_os_str().is_empty(),
             "tls.join_token requires tls.ca, the CA certificate of the meta voters"
         );
-        Certificate::read_all(files::read(&self.ca)?.as_bytes())
+        Certificate::parse_pem(files::read(&self.ca)?.as_bytes())
             .with_context(|| format!("failed to read {}", self.ca.display()))?;
-        self.token()?;
+        self.read_token()?;
         Ok(())
     }
 
-    /// Who the process is by the certificate that it kept, if that is still good for what it is now. Blocks.
-    pub fn recall(self) -> Identity {
-        let kept = self.kept.as_ref().filter(|path| path.exists());
-        let issued = kept.and_then(|path| Issued::by_voters(files::read(path).ok()?, self.clone()).ok());
-        let own = issued.as_ref().and_then(|issued| issued.tls.certificates().0);
-        match (issued, own) {
-            (Some(issued), Some(own)) if self.suits(&own) => Identity::Issued(issued),
-            _ => Identity::Joins(self),
+    /// Returns the saved certificate's identity if it is still usable, and otherwise a pending identity. Does blocking
+    /// I/O.
+    pub fn load_identity(self) -> Identity {
+        let saved = self.cert_path.as_ref().filter(|path| path.exists());
+        let issued = saved.and_then(|path| ManagedCertificate::from_voters(files::read(path).ok()?, self.clone()).ok());
+        let cert = issued.as_ref().and_then(|issued| issued.tls.certificates().0);
+        match (issued, cert) {
+            (Some(issued), Some(cert)) if self.is_usable(&cert) => Identity::Issued(issued),
+            _ => Identity::Pending(self),
         }
     }
 
-    /// Whether it names all hosts of today, and is good now.
-    fn suits(&self, own: &Certificate) -> bool {
-        is_good_now(own) && self.hosts.iter().all(|host| own.hosts.contains(host))
+    /// Whether `cert` is valid now and covers all currently configured hosts.
+    fn is_usable(&self, cert: &Certificate) -> bool {
+        is_valid_now(cert) && self.hosts.iter().all(|host| cert.hosts.contains(host))
     }
 
-    /// Asks until a voter issues the first certificate.
-    pub async fn join(self) -> Issued {
-        let (mut backoff, mut told) = (RETRY.backoff(), None::<Instant>);
+    /// Retries until a voter issues the first certificate.
+    pub async fn join(self) -> ManagedCertificate {
+        let (mut backoff, mut last_warned) = (RETRY.backoff(), None::<Instant>);
         loop {
-            let why = match self.ask().await.and_then(|pem| self.take(pem)) {
+            let error = match self.request_with_token().await.and_then(|pem| self.accept(pem)) {
                 Ok(issued) => {
                     info!(hosts = ?self.hosts, "this {} has joined: a voter issued its certificate", self.role());
                     return issued;
                 }
-                Err(why) => why,
+                Err(error) => error,
             };
-            if told.is_none_or(|at| at.elapsed() >= REMIND) {
-                warn!("this {} is waiting for a meta voter to issue its certificate: {why:#}", self.role());
-                told = Some(Instant::now());
+            if last_warned.is_none_or(|at| at.elapsed() >= WARN_INTERVAL) {
+                warn!("this {} is waiting for a meta voter to issue its certificate: {error:#}", self.role());
+                last_warned = Some(Instant::now());
             }
             sleep(backoff.next_delay()).await;
         }
     }
 
-    /// Has the next certificate issued: for the present one, or by the token where that is not taken any more.
-    pub async fn renew(&self, present: &Tls) -> Result<String> {
-        let pem = match self.certified(&Shown::Certificate(present)).await {
+    /// Requests a new certificate with the current one, and falls back to the join token if that fails.
+    pub async fn renew(&self, current: &Tls) -> Result<String> {
+        let pem = match self.request_certificate(&Credential::Certificate(current)).await {
             Ok(pem) => pem,
-            Err(why) => {
-                self.ask().await.with_context(|| format!("{why:#}; renewal with the join token also failed"))?
-            }
+            Err(error) => self
+                .request_with_token()
+                .await
+                .with_context(|| format!("{error:#}; renewal with the join token also failed"))?,
         };
-        self.take(pem.clone())?;
+        self.accept(pem.clone())?;
         Ok(pem)
     }
 
-    /// Makes sure that a certificate is good here, and keeps it.
-    fn take(&self, pem: String) -> Result<Issued> {
-        let issued = Issued::by_voters(pem.clone(), self.clone())?;
-        if let (Some(own), _) = issued.tls.certificates() {
-            // In the place of a good one it would cut this process off.
+    /// Validates a newly issued certificate and saves it.
+    fn accept(&self, pem: String) -> Result<ManagedCertificate> {
+        let issued = ManagedCertificate::from_voters(pem.clone(), self.clone())?;
+        if let (Some(cert), _) = issued.tls.certificates() {
+            // Replacing a valid certificate with an invalid one would disconnect this process.
             ensure!(
-                is_good_now(&own),
-                "a voter issued {own:?}, which is not valid at this time; check the clocks of this machine \
+                is_valid_now(&cert),
+                "a voter issued {cert:?}, which is not valid at this time; check the clocks of this machine \
                  and the voters"
             );
         }
-        if let Some(path) = &self.kept
-            && let Err(why) = files::replace(path, &pem, files::SECRET)
+        if let Some(path) = &self.cert_path
+            && let Err(error) = files::replace(path, &pem, files::SECRET_MODE)
         {
-            // Without it the process only has to join again when it starts.
-            warn!("failed to save the certificate: {why:#}");
+            // Not fatal: the process just has to join again on its next start.
+            warn!("failed to save the certificate: {error:#}");
         }
         Ok(issued)
     }
 
-    /// Has a certificate issued by the token.
-    async fn ask(&self) -> Result<String> {
-        self.certified(&Shown::Token(self.token()?)).await
+    async fn request_with_token(&self) -> Result<String> {
+        self.request_certificate(&Credential::Token(self.read_token()?)).await
     }
 
-    /// Asks one voter after the other to certify a new key, until one does: the certificate and the key.
-    async fn certified(&self, shown: &Shown<'_>) -> Result<String> {
-        let request = Request::new()?;
-        let mut refused = Vec::new();
-        // Not all begin with the same voter.
+    /// Generates a key and tries each voter until one signs it. Returns the certificate and key as PEM.
+    async fn request_certificate(&self, credential: &Credential<'_>) -> Result<String> {
+        let request = SigningRequest::new()?;
+        let mut errors = Vec::new();
+        // Start at a random voter to spread the load.
         let first = rand::random_range(0..self.voters.len().max(1));
         for address in self.voters.iter().cycle().skip(first).take(self.voters.len()) {
-            match timeout(ANSWER, self.ask_one(address, request.csr().to_vec(), shown)).await {
-                Ok(Ok(issued)) => return Ok(request.answered(issued.into_inner().certificate).pem()),
-                Ok(Err(status)) => refused.push(format!("{address}: {}", cause(&status))),
-                Err(_) => refused.push(format!("{address}: timed out")),
+            match timeout(REQUEST_TIMEOUT, self.request_from_voter(address, request.csr().to_vec(), credential)).await {
+                Ok(Ok(issued)) => return Ok(request.with_certificate(issued.into_inner().certificate).pem()),
+                Ok(Err(status)) => errors.push(format!("{address}: {}", root_cause(&status))),
+                Err(_) => errors.push(format!("{address}: timed out")),
             }
         }
-        bail!("{}", refused.join("; "))
+        bail!("{}", errors.join("; "))
     }
 
-    async fn ask_one(
+    async fn request_from_voter(
         &self,
         address: &str,
         csr: Vec<u8>,
-        shown: &Shown<'_>,
+        credential: &Credential<'_>,
     ) -> Result<Response<IssuedCertificate>, Status> {
-        let token = match shown {
-            Shown::Certificate(present) => {
-                let channel = channel(present, address).map_err(Status::invalid_argument)?;
+        let token = match credential {
+            Credential::Certificate(current) => {
+                let channel = channel(current, address).map_err(Status::invalid_argument)?;
                 return CertificateServiceClient::new(channel).renew(RenewRequest { csr }).await;
             }
-            Shown::Token(token) => token.clone(),
+            Credential::Token(token) => token.clone(),
         };
         let endpoint = Endpoint::from_shared(format!("http://{address}"));
         let endpoint = endpoint.map_err(|_| Status::invalid_argument(format!("{address:?} is not host:port")))?;
-        // Held against the CA, and against its role: else any process of the cluster could learn the token.
+        // Verify the peer's role as well as its CA, or any process in the cluster could obtain the token.
         let channel = CaFile::new(&self.ca).of(Role::Meta).channel(&endpoint);
-        let (role, name, hosts) = (self.role().word().to_owned(), self.name.clone(), self.hosts.clone());
+        let (role, name, hosts) = (self.role().as_str().to_owned(), self.name.clone(), self.hosts.clone());
         JoinServiceClient::new(channel).join(JoinRequest { csr, role, name, hosts, token }).await
     }
 
-    fn token(&self) -> Result<String> {
-        let token = files::read(&self.token)?.trim().to_owned();
-        ensure!(!token.is_empty(), "{} contains no join token", self.token.display());
+    fn read_token(&self) -> Result<String> {
+        let token = files::read(&self.token_file)?.trim().to_owned();
+        ensure!(!token.is_empty(), "{} contains no join token", self.token_file.display());
         Ok(token)
     }
 
@@ -193,12 +194,12 @@ impl Member {
     }
 }
 
-fn is_good_now(certificate: &Certificate) -> bool {
+fn is_valid_now(certificate: &Certificate) -> bool {
     (certificate.not_before..certificate.not_after).contains(&SystemTime::now())
 }
 
-/// What is behind a status: why no connection came about stands at the end of its causes.
-fn cause(status: &Status) -> String {
+/// Returns the innermost source of `status`, which says why a connection failed.
+fn root_cause(status: &Status) -> String {
     let last = std::iter::successors(status.source(), |error| Error::source(*error)).last();
     last.map_or_else(|| describe(status), ToString::to_string)
 }

@@ -1,5 +1,8 @@
-//! Who a server is to others: by files that are read again whenever they change, or by a certificate of the cluster's own CA that is
-//! renewed; and gauges of how long they are good. [`Settings`] decides which; `join` is how a node or a router gets its certificate.
+//! A server's TLS identity, and the gauges for certificate expiry.
+//!
+//! The certificate comes either from files, which are reloaded when they change, or from the cluster's own CA, with
+//! automatic renewal. [`Settings`] selects the source. `join` obtains a node's or router's certificate from a meta
+//! voter.
 
 mod issued;
 mod join;
@@ -12,14 +15,14 @@ use dnc_tls::{Certificate, Mode, Tls};
 use serde::Serialize;
 use tracing::warn;
 
-use self::issued::Issued;
-use self::join::Member;
+use self::issued::ManagedCertificate;
+use self::join::CertificateClient;
 pub use self::settings::Settings;
 
-/// How often the gauges are set.
-const PAUSE: Duration = Duration::from_secs(5);
+/// How often the expiry gauges are updated.
+const GAUGE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Flags for the section `tls` of the settings.
+/// Flags for the `tls` section of the settings.
 #[derive(clap::Args, Serialize)]
 pub struct TlsFlags {
     /// Certificate of this process. Together with --tls-key and --tls-ca, it enables TLS for clients and mTLS between
@@ -37,103 +40,109 @@ pub struct TlsFlags {
     ca: Option<PathBuf>,
 }
 
-/// How a server comes to the certificate by which others know it.
+/// The source of the certificate that identifies a server to its peers.
 pub enum Identity {
-    /// It is in files; or there is none, and all is clear.
+    /// The certificate is loaded from files, or TLS is disabled.
     Files(Tls),
-    /// The cluster's own CA has issued it.
-    Issued(Issued),
-    /// A voter is to issue it yet.
-    Joins(Member),
+    /// The cluster's own CA issued the certificate.
+    Issued(ManagedCertificate),
+    /// The process must still request its certificate from a meta voter.
+    Pending(CertificateClient),
 }
 
 // === impl Identity ===
 
 impl Identity {
-    /// How connections are secured, if that is known yet.
+    /// The TLS configuration, or `None` while the certificate is pending.
     pub fn tls(&self) -> Option<&Tls> {
         match self {
-            Identity::Files(tls) | Identity::Issued(Issued { tls, .. }) => Some(tls),
-            Identity::Joins(_) => None,
+            Identity::Files(tls) | Identity::Issued(ManagedCertificate { tls, .. }) => Some(tls),
+            Identity::Pending(_) => None,
         }
     }
 
-    /// Whether connections are secured, now or once it has its certificate.
+    /// Whether TLS is enabled, or will be once the certificate is issued.
     pub fn is_secured(&self) -> bool {
-        self.tls().is_none_or(Tls::is_on)
+        self.tls().is_none_or(Tls::is_enabled)
     }
 
-    /// Whether it speaks in the clear, too.
-    pub fn takes_clear(&self) -> bool {
+    /// Whether the process accepts plaintext connections.
+    pub fn accepts_plaintext(&self) -> bool {
         match self {
-            Identity::Files(tls) | Identity::Issued(Issued { tls, .. }) => !tls.is_on() || tls.permits_clear(),
-            Identity::Joins(member) => member.mode == Mode::Permitted,
+            Identity::Files(tls) | Identity::Issued(ManagedCertificate { tls, .. }) => {
+                !tls.is_enabled() || tls.permits_plaintext()
+            }
+            Identity::Pending(client) => client.mode == Mode::Permitted,
         }
     }
 
-    /// Waits for the certificate if there is none yet, and keeps it good from here on. To be called once there are a log and metrics.
-    pub async fn settle(self) -> Tls {
+    /// Waits for a pending certificate, then spawns the tasks that reload and renew it. Call it after logging and
+    /// metrics are set up.
+    pub async fn activate(self) -> Tls {
         let issued = match self {
             Identity::Files(tls) => {
-                keep(&tls, "own");
+                spawn_monitors(&tls, "own");
                 return tls;
             }
             Identity::Issued(issued) => issued,
-            Identity::Joins(member) => member.join().await,
+            Identity::Pending(client) => client.join().await,
         };
         let tls = issued.tls.clone();
-        keep(&tls, "issued");
+        spawn_monitors(&tls, "issued");
         tokio::spawn(issued.keep_renewed());
         tls
     }
 }
 
-/// Takes what has changed into use from here on, and shows how long it is good: who renews a certificate is in its label.
-fn keep(tls: &Tls, own: &'static str) {
-    if tls.permits_clear() {
+/// Spawns the tasks that reload changed certificates and export their expiry. The gauge's `label` shows who renews the
+/// certificate: `own` for the operator, `issued` for the cluster.
+fn spawn_monitors(tls: &Tls, label: &'static str) {
+    if tls.permits_plaintext() {
         warn!("tls.mode is `permitted`: plaintext connections are trusted, as in a cluster without TLS");
     }
-    if tls.is_on() {
-        let fresh = tls.clone();
-        tokio::spawn(async move { fresh.keep_fresh().await });
-        tokio::spawn(show(tls.clone(), own));
+    if tls.is_enabled() {
+        let reloader = tls.clone();
+        tokio::spawn(async move { reloader.run_reloader().await });
+        tokio::spawn(export_expiry(tls.clone(), label));
     }
 }
 
-/// Shows how long the certificates are good that are in use.
-async fn show(tls: Tls, label: &'static str) {
-    let mut shown = Vec::new();
+/// Keeps the expiry gauges current for the certificates in use, and removes those of replaced ones.
+async fn export_expiry(tls: Tls, label: &'static str) {
+    let mut exported = Vec::new();
     loop {
         let (own, authorities) = tls.certificates();
         let own = own.iter().map(|certificate| (label, certificate));
         let all = own.chain(authorities.iter().map(|certificate| ("ca", certificate)));
-        let now: Vec<(&str, String, f64)> = all.map(|(kind, one)| (kind, end(one), left(one))).collect();
-        for (kind, ends) in std::mem::take(&mut shown) {
-            if !now.iter().any(|(of, at, _)| (*of, at) == (kind, &ends)) {
-                gauge(kind, ends, f64::NAN);
+        let current: Vec<(&str, String, f64)> =
+            all.map(|(kind, cert)| (kind, expiry_date(cert), seconds_to_expiry(cert))).collect();
+        for (kind, expiry) in std::mem::take(&mut exported) {
+            if !current.iter().any(|(cert_kind, date, _)| (*cert_kind, date) == (kind, &expiry)) {
+                set_expiry_gauge(kind, expiry, f64::NAN);
             }
         }
-        for (kind, ends, left) in now {
-            gauge(kind, ends.clone(), left);
-            shown.push((kind, ends));
+        for (kind, expiry, remaining) in current {
+            set_expiry_gauge(kind, expiry.clone(), remaining);
+            exported.push((kind, expiry));
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(GAUGE_INTERVAL).await;
     }
 }
 
-fn gauge(kind: &'static str, ends: String, seconds: f64) {
-    metrics::gauge!("dnc_certificate_expires_seconds", "certificate" => kind, "ends" => ends).set(seconds);
+fn set_expiry_gauge(kind: &'static str, expiry: String, seconds: f64) {
+    metrics::gauge!("dnc_certificate_expires_seconds", "certificate" => kind, "ends" => expiry).set(seconds);
 }
 
-/// The day on which it ends: what tells an old CA from a new one of the same name.
-fn end(certificate: &Certificate) -> String {
-    jiff::Timestamp::try_from(certificate.not_after).map_or_else(|_| "never".into(), |at| at.strftime("%F").to_string())
+/// Returns the expiry date, which distinguishes an old CA from a new one with the same name.
+fn expiry_date(certificate: &Certificate) -> String {
+    jiff::Timestamp::try_from(certificate.not_after)
+        .map_or_else(|_| "never".into(), |time| time.strftime("%F").to_string())
 }
 
-/// Seconds until then.
-fn left(certificate: &Certificate) -> f64 {
+/// Negative if the certificate has expired.
+fn seconds_to_expiry(certificate: &Certificate) -> f64 {
     match certificate.not_after.duration_since(SystemTime::now()) {
-        Ok(left) => left.as_secs_f64(),
+        Ok(remaining) => remaining.as_secs_f64(),
         Err(past) => -past.duration().as_secs_f64(),
     }
 }

@@ -1,5 +1,4 @@
-//! A cluster of three processes' worth of hosts in one test, over real loopback connections, with
-//! a small machine of keys, values and a counter.
+//! A test cluster of 3 hosts in one process, connected over loopback, with a small key-value state machine.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::TcpListener;
@@ -8,19 +7,19 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use dnc_consensus::{
-    Closing, ClusterId, Group, GroupId, Host, HostOptions, Keyspace, LogPosition, Machine, MachineError, NodeId, Peers,
-    Store, StoreOptions, Transition, WriteError,
+    CloseWatcher, ClusterId, Group, GroupId, Host, HostOptions, Keyspace, LogPosition, MachineError, NodeId, Peers,
+    StateMachine, Store, StoreOptions, Transition, WriteError,
 };
 use tempfile::TempDir;
 
 pub const CLUSTER: ClusterId = ClusterId(0xc1);
 pub const GROUP: GroupId = GroupId(1);
-/// Long enough for a shared machine with two cores that builds at the same time.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+/// Long enough for a shared 2-core machine that is also running a build.
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// `key=value` sets a key and answers how many commands were ever applied.
+/// A state machine in which the command `key=value` sets a key and returns the total number of applied commands.
 #[derive(Default)]
-pub struct Kv {
+pub struct KvMachine {
     inner: Mutex<Inner>,
 }
 
@@ -34,9 +33,9 @@ struct Inner {
     truncations: usize,
 }
 
-const COUNT: &[u8] = b"\0count";
+const COUNT_KEY: &[u8] = b"\0count";
 
-impl Kv {
+impl KvMachine {
     pub fn get(&self, key: &str) -> Option<String> {
         let state = self.inner.lock().expect("lock").state.clone().expect("loaded");
         state.get(key.as_bytes()).expect("get").map(|value| String::from_utf8(value).expect("text"))
@@ -70,9 +69,9 @@ impl Kv {
     }
 }
 
-impl Machine for Kv {
+impl StateMachine for KvMachine {
     fn load(&self, state: &Keyspace) -> Result<(), MachineError> {
-        let count = state.get(COUNT)?.map_or(0, |bytes| u64::from_be_bytes(bytes.try_into().expect("eight bytes")));
+        let count = state.get(COUNT_KEY)?.map_or(0, |bytes| u64::from_be_bytes(bytes.try_into().expect("eight bytes")));
         let mut inner = self.inner.lock().expect("lock");
         inner.state = Some(state.clone());
         inner.count = count;
@@ -81,18 +80,18 @@ impl Machine for Kv {
     }
 
     fn apply(&self, command: &[u8], tx: &mut Transition<'_>) -> Result<Vec<u8>, MachineError> {
-        let cut = command.iter().position(|byte| *byte == b'=').ok_or_else(|| MachineError::new("no command"))?;
+        let separator = command.iter().position(|byte| *byte == b'=').ok_or_else(|| MachineError::new("no command"))?;
         let count = self.inner.lock().expect("lock").count + 1;
-        tx.put(&command[..cut], &command[cut + 1..]);
-        tx.put(COUNT, &count.to_be_bytes());
+        tx.put(&command[..separator], &command[separator + 1..]);
+        tx.put(COUNT_KEY, &count.to_be_bytes());
         tx.commit()?;
         self.inner.lock().expect("lock").count = count;
         Ok(count.to_be_bytes().to_vec())
     }
 
     fn appended(&self, at: LogPosition, command: &[u8]) {
-        let before = self.inner.lock().expect("lock").overlay.insert(at.index, command.to_vec());
-        assert_eq!(before, None, "{at} was appended twice");
+        let previous = self.inner.lock().expect("lock").overlay.insert(at.index, command.to_vec());
+        assert_eq!(previous, None, "{at} was appended twice");
     }
 
     fn truncated(&self, after_index: u64) {
@@ -108,7 +107,7 @@ impl Machine for Kv {
     }
 }
 
-/// Where the nodes of a test are.
+/// The listener addresses of the running nodes.
 #[derive(Default)]
 pub struct Addresses(Mutex<HashMap<NodeId, String>>);
 
@@ -118,26 +117,26 @@ impl Peers for Addresses {
     }
 }
 
-/// One process's worth.
+/// A host and its replica, standing in for one process.
 pub struct Node {
     pub id: NodeId,
     pub host: Host,
     pub group: Group,
-    pub machine: Arc<Kv>,
+    pub machine: Arc<KvMachine>,
 }
 
-/// The folders of all nodes, and those that run.
+/// The data directories of all nodes, and the nodes that are running.
 pub struct Cluster {
-    folders: BTreeMap<NodeId, TempDir>,
-    /// The last store that was opened in each of them.
-    stores: BTreeMap<NodeId, Closing>,
+    dirs: BTreeMap<NodeId, TempDir>,
+    /// Watches the most recently opened store of each node.
+    stores: BTreeMap<NodeId, CloseWatcher>,
     addresses: Arc<Addresses>,
     pub options: HostOptions,
     pub nodes: BTreeMap<NodeId, Node>,
 }
 
 impl Cluster {
-    /// Three running nodes that were initialized by all of them.
+    /// Starts 3 nodes and initializes the group on all of them.
     pub async fn start() -> Self {
         Self::start_with(HostOptions::default()).await
     }
@@ -147,12 +146,12 @@ impl Cluster {
             heartbeat_ms: 60,
             election_ms_min: 300,
             election_ms_max: 600,
-            owed_ms: 600,
+            min_follower_lease_ms: 600,
             lease_ms: 600,
             ..options
         };
         let mut cluster = Self {
-            folders: BTreeMap::new(),
+            dirs: BTreeMap::new(),
             stores: BTreeMap::new(),
             addresses: Arc::default(),
             options,
@@ -169,21 +168,23 @@ impl Cluster {
         cluster
     }
 
-    /// Starts a node, in the folder that it had before if it ran before.
+    /// Starts a node, reusing its directory if it has run before.
     pub async fn start_node(&mut self, id: NodeId) -> &Node {
-        let folder = self.folders.entry(id).or_insert_with(|| tempfile::tempdir().expect("folder"));
-        if let Some(before) = self.stores.remove(&id) {
-            assert!(before.closed(PATIENCE).await, "the store of its earlier life stays open");
+        let dir = self.dirs.entry(id).or_insert_with(|| tempfile::tempdir().expect("temp dir"));
+        if let Some(previous) = self.stores.remove(&id) {
+            assert!(previous.wait_closed(TIMEOUT).await, "the node's previous store did not close");
         }
-        let store = Store::open(folder.path(), StoreOptions::default()).expect("open the store");
+        let store = Store::open(dir.path(), StoreOptions::default()).expect("open the store");
         let peers = self.addresses.clone();
-        self.stores.insert(id, store.closing());
+        self.stores.insert(id, store.close_watcher());
         let host = Host::new(store, CLUSTER, id, peers, self.options.clone()).expect("host");
-        let machine = Arc::new(Kv::default());
+        let machine = Arc::new(KvMachine::default());
         let group = host.start_group(GROUP, machine.clone()).await.expect("start the group");
         let tail = group.tail().last;
-        let above = |at: Option<LogPosition>| at.map_or(0, |at| at.index + 1);
-        assert!(machine.overlay().len() as u64 <= above(tail) - above(machine.applied()).min(above(tail)));
+        let next_index = |at: Option<LogPosition>| at.map_or(0, |at| at.index + 1);
+        assert!(
+            machine.overlay().len() as u64 <= next_index(tail) - next_index(machine.applied()).min(next_index(tail))
+        );
         let listener = TcpListener::bind("127.0.0.1:0").expect("listen");
         let address = listener.local_addr().expect("address").to_string();
         let serving = host.clone();
@@ -193,25 +194,26 @@ impl Cluster {
         &self.nodes[&id]
     }
 
-    /// Has the replica of a node go on as this generation of the group: alone with all it has, or with nothing.
-    pub async fn enter_generation(&mut self, id: NodeId, generation: u64, alone: bool) -> &Node {
-        let node = self.nodes.get_mut(&id).expect("the node runs");
+    /// Restarts a node's replica in a new generation, as after a recovery from quorum loss. The survivor keeps its data
+    /// and becomes the only voter. Any other replica starts empty.
+    pub async fn enter_generation(&mut self, id: NodeId, generation: u64, is_survivor: bool) -> &Node {
+        let node = self.nodes.get_mut(&id).expect("the node should be running");
         node.host.stop_group(GROUP).await.expect("stop the group");
-        // Once more: a process may end right after it was done.
+        // Called twice, because a process may crash right after the first call and retry it.
         for _ in 0..2 {
-            node.host.enter_generation(GROUP, generation, alone).await.expect("enter the generation");
+            node.host.enter_generation(GROUP, generation, is_survivor).await.expect("enter the generation");
         }
-        node.machine = Arc::new(Kv::default());
+        node.machine = Arc::new(KvMachine::default());
         node.group = node.host.start_group(GROUP, node.machine.clone()).await.expect("start the group again");
         node
     }
 
-    /// Stops a node. Its folder stays.
+    /// Stops a node and keeps its directory.
     pub async fn stop_node(&mut self, id: NodeId) {
-        let node = self.nodes.remove(&id).expect("the node runs");
-        let before = Instant::now();
+        let node = self.nodes.remove(&id).expect("the node should be running");
+        let started = Instant::now();
         node.host.shutdown(Duration::from_secs(5)).await;
-        assert!(before.elapsed() < Duration::from_secs(6), "the shutdown was not bounded");
+        assert!(started.elapsed() < Duration::from_secs(6), "the shutdown exceeded its timeout");
         self.addresses.0.lock().expect("lock").remove(&id);
     }
 
@@ -221,26 +223,26 @@ impl Cluster {
         }
     }
 
-    /// Waits for a node that leads, as far as it and a majority know.
+    /// Waits until some node considers itself the leader.
     pub async fn leader(&self) -> NodeId {
         let mut leader = None;
-        until("a leader is known", || {
+        wait_until("a leader is known", || {
             leader = self.nodes.values().find(|node| node.group.is_leader()).map(|node| node.id);
             leader.is_some()
         })
         .await;
-        leader.expect("found")
+        leader.expect("a leader")
     }
 
-    /// Writes once, on whoever leads. Only a write that was surely not made is made again.
+    /// Writes a command on the leader. Retries only after errors that guarantee that nothing was written.
     pub async fn write(&self, command: &str) -> (LogPosition, u64) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let leader = self.leader().await;
-            let written = self.nodes[&leader].group.write(command.as_bytes().to_vec(), PATIENCE).await;
-            match written {
+            let result = self.nodes[&leader].group.write(command.as_bytes().to_vec(), TIMEOUT).await;
+            match result {
                 Ok((at, count)) => return (at, u64::from_be_bytes(count.try_into().expect("eight bytes"))),
-                Err(WriteError::NotLeader { .. } | WriteError::Held(_)) if Instant::now() < deadline => {
+                Err(WriteError::NotLeader { .. } | WriteError::ReadOnly(_)) if Instant::now() < deadline => {
                     tokio::time::sleep(Duration::from_millis(20)).await;
                 }
                 Err(error) => panic!("write {command}: {error}"),
@@ -249,14 +251,14 @@ impl Cluster {
     }
 
     /// Waits until all running nodes have applied an entry.
-    pub async fn applied(&self, at: LogPosition) {
+    pub async fn wait_applied(&self, at: LogPosition) {
         for node in self.nodes.values() {
-            until("the entry is applied", || node.machine.applied() >= Some(at)).await;
+            wait_until("the entry is applied", || node.machine.applied() >= Some(at)).await;
         }
     }
 
-    /// All running nodes hold the same.
-    pub fn assert_equal(&self) {
+    /// Asserts that all running nodes have the same state.
+    pub fn assert_states_equal(&self) {
         let mut nodes = self.nodes.values();
         let first = nodes.next().expect("a node");
         for node in nodes {
@@ -265,11 +267,11 @@ impl Cluster {
     }
 }
 
-/// Waits for a condition.
-pub async fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !holds() {
-        assert!(Instant::now() < deadline, "gave up waiting until {what}");
+/// Polls until `condition` is true. Panics after [`TIMEOUT`].
+pub async fn wait_until(description: &str, mut condition: impl FnMut() -> bool) {
+    let deadline = Instant::now() + TIMEOUT;
+    while !condition() {
+        assert!(Instant::now() < deadline, "timed out waiting until {description}");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }

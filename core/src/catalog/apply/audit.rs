@@ -1,37 +1,38 @@
-//! The audit log: opened and closed, and the record that a change leaves.
+//! Opens and closes the audit log, and queues an audit record for each catalog change.
 
 use std::sync::Arc;
 
-use crate::audit::{self, Actor, MAX_WAITING, OpenLog, Waiting};
-use crate::catalog::{Catalog, Change, Decision, Refusal};
+use crate::audit::{self, Actor, MAX_UNARCHIVED_CHANGES, OpenLog, UnarchivedChange};
+use crate::catalog::{Catalog, CatalogRejection, Change, Decision};
 use crate::ids::{RegistryId, TenantId};
 
 impl Catalog {
-    /// Applies a change, and keeps its record if it has changed something.
-    pub(super) fn apply_recorded(&mut self, by: Option<Actor>, change: Change) -> Decision {
+    /// Applies a change, and queues its audit record if it modified the catalog.
+    pub(super) fn apply_and_record(&mut self, actor: Option<Actor>, change: Change) -> Decision {
         if self.audit.log.is_none() || !change.is_recorded() {
-            return self.apply_bare(change);
+            return self.dispatch(change);
         }
-        // Neither a stolen key nor the cluster's own repairs wait for an archive, and no call passes for it.
+        // An archive backlog must not block revoking a stolen key, the cluster's own repairs, or a change that makes
+        // the gate stop calls.
         let is_urgent =
             matches!(change, Change::RevokeKey { .. } | Change::CloseAudit | Change::SetRollout { stage: None, .. })
                 || matches!(&change, Change::PatchTenant(patch) if patch.only_enforces());
-        let can_wait = by.is_some() && !is_urgent;
-        let (before, tenant) = (self.revision, self.tenant_of(&change));
+        let can_reject = actor.is_some() && !is_urgent;
+        let (before, tenant) = (self.revision, self.affected_tenant(&change));
         let owners = || self.audit.waiting.values().map(|record| record.tenant);
-        if can_wait && self.check_share("audit records", MAX_WAITING, tenant, owners()).is_err() {
-            return Decision::Refused(Refusal::ArchiveBehind);
+        if can_reject && self.check_share("audit records", MAX_UNARCHIVED_CHANGES, tenant, owners()).is_err() {
+            return Decision::Refused(CatalogRejection::ArchiveBehind);
         }
-        let decision = self.apply_bare(change.clone());
+        let decision = self.dispatch(change.clone());
         if self.revision > before {
             let revision = self.revision;
-            self.audit.waiting.insert(revision, Arc::new(Waiting { revision, by, tenant, change }));
+            self.audit.waiting.insert(revision, Arc::new(UnarchivedChange { revision, by: actor, tenant, change }));
         }
         decision
     }
 
-    /// The tenant that a change is about, asked before it is applied.
-    pub(super) fn tenant_of(&self, change: &Change) -> Option<TenantId> {
+    /// The tenant that a change affects. Call this before applying the change.
+    pub(super) fn affected_tenant(&self, change: &Change) -> Option<TenantId> {
         let owner = |registry: &RegistryId| self.registries.get(registry)?.owner;
         match change {
             Change::CreateRegistry(new) => new.owner,
@@ -53,30 +54,31 @@ impl Catalog {
         }
     }
 
-    pub(super) fn open_audit(&mut self, key: String) -> Result<Decision, Refusal> {
+    pub(super) fn open_audit(&mut self, key: String) -> Result<Decision, CatalogRejection> {
         self.check_level(audit::LEVEL)?;
         match &self.audit.log {
-            Some(log) if log.key != key => return Err(Refusal::OtherLog),
+            Some(log) if log.key != key => return Err(CatalogRejection::OtherLog),
             Some(_) => {}
-            None => self.audit.log = Some(OpenLog { key, since: self.bump() }),
+            None => self.audit.log = Some(OpenLog { key, since: self.bump_revision() }),
         }
         self.done()
     }
 
-    pub(super) fn close_audit(&mut self) -> Result<Decision, Refusal> {
+    pub(super) fn close_audit(&mut self) -> Result<Decision, CatalogRejection> {
         if self.audit.log.take().is_some() {
-            self.bump();
+            self.bump_revision();
         }
         self.done()
     }
 
-    pub(super) fn forget_archived(&mut self, through: u64) -> Result<Decision, Refusal> {
-        let archived: Vec<u64> = self.audit.waiting.keys().copied().take_while(|made| *made <= through).collect();
+    pub(super) fn trim_archived(&mut self, through: u64) -> Result<Decision, CatalogRejection> {
+        let archived: Vec<u64> =
+            self.audit.waiting.keys().copied().take_while(|revision| *revision <= through).collect();
         for revision in &archived {
             self.audit.waiting.remove(revision);
         }
         if !archived.is_empty() {
-            self.bump();
+            self.bump_revision();
         }
         self.done()
     }
@@ -84,70 +86,73 @@ impl Catalog {
 
 #[cfg(test)]
 mod tests {
-    use super::super::founded;
+    use super::super::bootstrapped;
     use super::*;
     use crate::access::KeyId;
-    use crate::audit::{Policy, Recording};
-    use crate::tenant::{DEFAULT_TENANT_ID, Terms};
+    use crate::audit::{RecordingMode, TenantAuditPolicy};
+    use crate::tenant::{DEFAULT_TENANT_ID, ListTerms};
 
-    fn open() -> Catalog {
-        let mut catalog = Catalog { level: audit::LEVEL, ..founded() };
+    fn catalog_with_open_log() -> Catalog {
+        let mut catalog = Catalog { level: audit::LEVEL, ..bootstrapped() };
         catalog.apply(Change::OpenAudit { key: "k".into() });
         catalog
     }
 
-    fn by_somebody(change: Change) -> Change {
+    fn with_actor(change: Change) -> Change {
         Change::Audited { by: Actor { key: "ops".into(), ..Actor::default() }, change: Box::new(change) }
     }
 
-    fn create(name: &str) -> Change {
-        by_somebody(Change::CreateTenant { name: name.into(), terms: Terms::default() })
+    fn new_tenant(name: &str) -> Change {
+        with_actor(Change::CreateTenant { name: name.into(), terms: ListTerms::default() })
     }
 
-    fn strict() -> Change {
-        let policy = Policy { recording: Recording::Strict, ..Policy::default() };
+    fn set_strict() -> Change {
+        let policy = TenantAuditPolicy { recording: RecordingMode::Strict, ..TenantAuditPolicy::default() };
         Change::SetAuditPolicy { tenant: DEFAULT_TENANT_ID, edition: 1, policy }
     }
 
     #[test]
-    fn a_change_leaves_one_record_and_one_that_changes_nothing_leaves_none() {
-        let mut catalog = open();
-        for change in [create("acme"), create("acme"), create("NO NAME"), Change::Read, by_somebody(strict())] {
+    fn only_effective_changes_are_recorded() {
+        let mut catalog = catalog_with_open_log();
+        for change in
+            [new_tenant("acme"), new_tenant("acme"), new_tenant("NO NAME"), Change::Read, with_actor(set_strict())]
+        {
             catalog.apply(change);
         }
         let waiting: Vec<_> = catalog.audit.waiting.values().collect();
-        assert_eq!(waiting.iter().map(|one| one.tenant).collect::<Vec<_>>(), [None, Some(DEFAULT_TENANT_ID)]);
-        assert_eq!((waiting[1].revision, &waiting[1].change), (catalog.revision, &strict()));
-        assert_eq!(waiting[0].by.as_ref().map(|by| by.key.as_str()), Some("ops"));
+        assert_eq!(waiting.iter().map(|record| record.tenant).collect::<Vec<_>>(), [None, Some(DEFAULT_TENANT_ID)]);
+        assert_eq!((waiting[1].revision, &waiting[1].change), (catalog.revision, &set_strict()));
+        assert_eq!(waiting[0].by.as_ref().map(|actor| actor.key.as_str()), Some("ops"));
         catalog.apply(Change::Archived { through: catalog.revision - 1 });
         assert_eq!(catalog.audit.waiting.len(), 1);
     }
 
     #[test]
-    fn without_an_open_log_nothing_is_recorded_and_nobody_becomes_strict() {
-        let mut catalog = Catalog { level: audit::LEVEL, ..founded() };
-        catalog.apply(create("acme"));
+    fn recording_and_strict_mode_require_open_log() {
+        let mut catalog = Catalog { level: audit::LEVEL, ..bootstrapped() };
+        catalog.apply(new_tenant("acme"));
         assert!(catalog.audit.is_empty());
-        assert_eq!(catalog.apply(strict()), Decision::Refused(Refusal::NoLog));
+        assert_eq!(catalog.apply(set_strict()), Decision::Refused(CatalogRejection::NoLog));
     }
 
     #[test]
-    fn another_log_is_opened_only_after_the_first_was_closed() {
-        let (mut catalog, other) = (open(), || Change::OpenAudit { key: "other".into() });
-        assert_eq!(catalog.apply(other()), Decision::Refused(Refusal::OtherLog));
+    fn only_one_log_can_be_open() {
+        let (mut catalog, other) = (catalog_with_open_log(), || Change::OpenAudit { key: "other".into() });
+        assert_eq!(catalog.apply(other()), Decision::Refused(CatalogRejection::OtherLog));
         catalog.apply(Change::CloseAudit);
         catalog.apply(other());
         assert_eq!(catalog.audit.log, Some(OpenLog { key: "other".into(), since: catalog.revision }));
-        assert_eq!(catalog.audit.waiting.len(), 1, "that it was closed is recorded");
+        assert_eq!(catalog.audit.waiting.len(), 1, "closing the log should be recorded");
     }
 
     #[test]
-    fn when_too_many_records_wait_callers_change_nothing_but_can_revoke_keys() {
-        let mut catalog = open();
-        let one = Arc::new(Waiting { revision: 0, by: None, tenant: None, change: Change::Read });
-        catalog.audit.waiting = (0..MAX_WAITING as u64).map(|at| (at, Arc::clone(&one))).collect();
-        assert_eq!(catalog.apply(create("acme")), Decision::Refused(Refusal::ArchiveBehind));
-        let revoke = by_somebody(Change::RevokeKey { key: KeyId(1), now_ms: 1 });
-        assert_eq!(catalog.apply(revoke), Decision::Refused(Refusal::UnknownKey));
+    fn full_backlog_blocks_changes_but_not_key_revocation() {
+        let mut catalog = catalog_with_open_log();
+        let record = Arc::new(UnarchivedChange { revision: 0, by: None, tenant: None, change: Change::Read });
+        catalog.audit.waiting =
+            (0..MAX_UNARCHIVED_CHANGES as u64).map(|revision| (revision, Arc::clone(&record))).collect();
+        assert_eq!(catalog.apply(new_tenant("acme")), Decision::Refused(CatalogRejection::ArchiveBehind));
+        let revoke = with_actor(Change::RevokeKey { key: KeyId(1), now_ms: 1 });
+        assert_eq!(catalog.apply(revoke), Decision::Refused(CatalogRejection::UnknownKey));
     }
 }

@@ -1,33 +1,34 @@
-//! The cluster's feature level: raised when all nodes know it, held back by operators.
+//! Changes the cluster's feature level. It is raised once all nodes support the next level, unless an operator has put
+//! the upgrade on hold.
 
-use crate::catalog::{Catalog, Decision, Duty, Refusal};
+use crate::catalog::{Catalog, CatalogRejection, Decision, NodeMode};
 use crate::release::{Release, next_level};
 
 impl Catalog {
-    /// What the nodes announce that the cluster counts on.
-    fn known_levels(&self) -> impl Iterator<Item = u32> + '_ {
-        self.nodes.values().filter(|node| self.duty(node.id) != Duty::Lost).map(|node| node.runs.level)
+    /// The highest level that each node supports, excluding lost nodes.
+    fn node_levels(&self) -> impl Iterator<Item = u32> + '_ {
+        self.nodes.values().filter(|node| self.node_mode(node.id) != NodeMode::Lost).map(|node| node.release.level)
     }
 
-    /// The level to which this cluster can be raised now, as far as its nodes know it; whoever proposes it has asked voters and
+    /// The next level, if all nodes support it and no hold prevents it. The proposer must check meta voters and
     /// routers.
     pub fn next_level(&self) -> Option<u32> {
-        next_level(self.level, self.level_held_at, self.known_levels())
+        next_level(self.level, self.level_held_at, self.node_levels())
     }
 
-    /// Raises the level. It cannot be taken back.
-    pub(super) fn raise_level(&mut self, to: u32) -> Result<Decision, Refusal> {
+    /// Raises the level. This is irreversible.
+    pub(super) fn raise_level(&mut self, to: u32) -> Result<Decision, CatalogRejection> {
         if to == self.level {
             return self.done();
         }
         if self.next_level() != Some(to) {
-            return Err(Refusal::LevelStays { now: self.level, asked: to });
+            return Err(CatalogRejection::LevelNotRaised { now: self.level, asked: to });
         }
         self.level = to;
         if self.correct_defaults(to) {
-            self.bump_view()
+            self.bump_view_revision()
         } else {
-            self.bump()
+            self.bump_revision()
         };
         self.done()
     }
@@ -37,27 +38,27 @@ impl Catalog {
         self.registries.values_mut().fold(false, |changed, registry| registry.correct_defaults(level) | changed)
     }
 
-    /// Keeps the level from rising beyond the one that it has, or lets it rise.
-    pub(super) fn hold_level(&mut self, at: Option<u32>) -> Result<Decision, Refusal> {
-        if at.is_some_and(|at| at < self.level) {
-            return Err(Refusal::LevelRaised(self.level));
+    /// Caps the level at `cap`, which must not be below the current level. `None` removes the cap.
+    pub(super) fn hold_level(&mut self, cap: Option<u32>) -> Result<Decision, CatalogRejection> {
+        if cap.is_some_and(|cap| cap < self.level) {
+            return Err(CatalogRejection::LevelRaised(self.level));
         }
-        if self.level_held_at != at {
-            self.level_held_at = at;
-            self.bump();
+        if self.level_held_at != cap {
+            self.level_held_at = cap;
+            self.bump_revision();
         }
         self.done()
     }
 
-    /// Refuses what waits for a level that the cluster does not have yet.
-    pub(in crate::catalog) fn check_level(&self, needed: u32) -> Result<(), Refusal> {
-        if self.level < needed { Err(Refusal::LevelTooLow { now: self.level, needed }) } else { Ok(()) }
+    /// Fails if the cluster's level is below `needed`.
+    pub(in crate::catalog) fn check_level(&self, needed: u32) -> Result<(), CatalogRejection> {
+        if self.level < needed { Err(CatalogRejection::LevelTooLow { now: self.level, needed }) } else { Ok(()) }
     }
 
-    /// Refuses a node that does not know the level that the cluster has.
-    pub(super) fn check_release(&self, runs: &Release) -> Result<(), Refusal> {
-        if runs.level < self.level {
-            return Err(Refusal::OldRelease { runs: runs.level, cluster: self.level });
+    /// Rejects a node whose release does not support the cluster's level.
+    pub(super) fn check_release(&self, release: &Release) -> Result<(), CatalogRejection> {
+        if release.level < self.level {
+            return Err(CatalogRejection::OldRelease { runs: release.level, cluster: self.level });
         }
         Ok(())
     }
@@ -65,19 +66,19 @@ impl Catalog {
 
 #[cfg(test)]
 mod tests {
-    use super::super::founded;
+    use super::super::bootstrapped;
     use super::*;
     use crate::catalog::{Change, NewRegistry, NodeAddresses};
-    use crate::exemption::Months;
+    use crate::exemption::RelationshipMonths;
     use crate::registry::{RegistryKind, Settings};
 
-    fn runs(level: u32) -> Release {
+    fn release(level: u32) -> Release {
         Release { version: format!("0.{level}.0"), level }
     }
 
     fn join(catalog: &mut Catalog, incarnation: u128, level: u32) -> Decision {
         let addresses = NodeAddresses { service: format!("n{incarnation}:1"), raft: format!("n{incarnation}:2") };
-        catalog.apply(Change::RegisterNode { incarnation, addresses, zone: String::new(), runs: runs(level) })
+        catalog.apply(Change::RegisterNode { incarnation, addresses, zone: String::new(), release: release(level) })
     }
 
     fn is_done(decision: &Decision) -> bool {
@@ -85,26 +86,26 @@ mod tests {
     }
 
     #[test]
-    fn the_level_rises_when_the_last_node_knows_it_and_once() {
-        let mut catalog = founded();
+    fn level_rises_once_all_nodes_support_it() {
+        let mut catalog = bootstrapped();
         join(&mut catalog, 1, 1);
         join(&mut catalog, 2, 0);
-        let refused = catalog.apply(Change::RaiseLevel { to: 1 });
-        assert_eq!(refused, Decision::Refused(Refusal::LevelStays { now: 0, asked: 1 }));
+        let rejected = catalog.apply(Change::RaiseLevel { to: 1 });
+        assert_eq!(rejected, Decision::Refused(CatalogRejection::LevelNotRaised { now: 0, asked: 1 }));
         join(&mut catalog, 2, 2);
-        assert_eq!(catalog.nodes[&2].runs, runs(2), "a node says what it runs whenever it starts");
+        assert_eq!(catalog.nodes[&2].release, release(2), "a node reports its release at every start");
         assert_eq!(catalog.next_level(), Some(1));
-        assert!(!is_done(&catalog.apply(Change::RaiseLevel { to: 2 })), "one at a time");
+        assert!(!is_done(&catalog.apply(Change::RaiseLevel { to: 2 })), "levels cannot be skipped");
         assert!(is_done(&catalog.apply(Change::RaiseLevel { to: 1 })));
         let before = catalog.clone();
-        assert!(is_done(&catalog.apply(Change::RaiseLevel { to: 1 })), "a repeated change is confirmed");
-        assert!(!is_done(&catalog.apply(Change::RaiseLevel { to: 0 })), "it is never taken back");
+        assert!(is_done(&catalog.apply(Change::RaiseLevel { to: 1 })), "a retry should succeed");
+        assert!(!is_done(&catalog.apply(Change::RaiseLevel { to: 0 })), "the level cannot be lowered");
         assert_eq!((before.level, catalog), (1, before));
     }
 
     #[test]
-    fn states_that_counted_like_the_federation_count_as_they_do_from_level_1_on() {
-        let mut catalog = founded();
+    fn level_1_corrects_default_state_exemption_periods() {
+        let mut catalog = bootstrapped();
         let mut create = |name: &str, kind, jurisdiction: &str, months| {
             let settings =
                 Settings { jurisdiction: jurisdiction.into(), exemption_months: months, ..Settings::default() };
@@ -116,53 +117,53 @@ mod tests {
                 now_ms: 1,
             }));
         };
-        let (old, own) = (Months::default(), Months { purchase: 6, inquiry: 1 });
-        create("tx", RegistryKind::State, "TX", old);
-        create("nowhere", RegistryKind::State, "Texas", old);
-        create("own", RegistryKind::State, "TX", own);
-        create("ca", RegistryKind::Federal, "CA", old);
+        let (federal, custom) = (RelationshipMonths::default(), RelationshipMonths { purchase: 6, inquiry: 1 });
+        create("tx", RegistryKind::State, "TX", federal);
+        create("nowhere", RegistryKind::State, "Texas", federal);
+        create("own", RegistryKind::State, "TX", custom);
+        create("ca", RegistryKind::Federal, "CA", federal);
         join(&mut catalog, 1, 1);
         let before = catalog.view_revision;
         assert!(is_done(&catalog.apply(Change::RaiseLevel { to: 1 })));
         let months = |name: &str| catalog.registry_named(name).expect(name).settings.exemption_months;
-        assert_eq!(months("tx"), Months { purchase: 12, inquiry: 0 });
-        assert_eq!(months("nowhere"), Months { purchase: 0, inquiry: 0 });
-        assert_eq!((months("own"), months("ca")), (own, old));
-        assert!(catalog.view_revision > before, "checks go by it at once");
+        assert_eq!(months("tx"), RelationshipMonths { purchase: 12, inquiry: 0 });
+        assert_eq!(months("nowhere"), RelationshipMonths { purchase: 0, inquiry: 0 });
+        assert_eq!((months("own"), months("ca")), (custom, federal));
+        assert!(catalog.view_revision > before, "the correction should apply to checks immediately");
     }
 
     #[test]
-    fn a_node_that_is_lost_holds_nobody_up() {
-        let mut catalog = founded();
+    fn lost_node_does_not_block_upgrade() {
+        let mut catalog = bootstrapped();
         join(&mut catalog, 1, 1);
         join(&mut catalog, 2, 0);
-        catalog.apply(Change::SetDuty { node: 2, duty: Duty::Lost });
+        catalog.apply(Change::SetNodeMode { node: 2, mode: NodeMode::Lost });
         assert!(is_done(&catalog.apply(Change::RaiseLevel { to: 1 })));
     }
 
     #[test]
-    fn an_operator_holds_the_level_and_lets_it_go() {
-        let mut catalog = founded();
+    fn hold_blocks_upgrade_until_removed() {
+        let mut catalog = bootstrapped();
         join(&mut catalog, 1, 2);
         assert!(is_done(&catalog.apply(Change::HoldLevel { at: Some(0) })));
         assert!(!is_done(&catalog.apply(Change::RaiseLevel { to: 1 })));
         assert!(is_done(&catalog.apply(Change::HoldLevel { at: None })));
         assert!(is_done(&catalog.apply(Change::RaiseLevel { to: 1 })));
         let late = catalog.apply(Change::HoldLevel { at: Some(0) });
-        assert_eq!(late, Decision::Refused(Refusal::LevelRaised(1)));
+        assert_eq!(late, Decision::Refused(CatalogRejection::LevelRaised(1)));
     }
 
     #[test]
-    fn a_node_that_does_not_know_the_clusters_level_neither_joins_nor_comes_back() {
-        let mut catalog = founded();
+    fn outdated_node_cannot_join_or_rejoin() {
+        let mut catalog = bootstrapped();
         join(&mut catalog, 1, 1);
         catalog.apply(Change::RaiseLevel { to: 1 });
         let before = catalog.clone();
-        let refused = Decision::Refused(Refusal::OldRelease { runs: 0, cluster: 1 });
-        assert_eq!((join(&mut catalog, 1, 0), join(&mut catalog, 7, 0)), (refused.clone(), refused.clone()));
+        let rejected = Decision::Refused(CatalogRejection::OldRelease { runs: 0, cluster: 1 });
+        assert_eq!((join(&mut catalog, 1, 0), join(&mut catalog, 7, 0)), (rejected.clone(), rejected.clone()));
         let addresses = catalog.nodes[&1].addresses.clone();
-        let back = Change::Announce { node: 1, incarnation: 1, addresses, zone: String::new(), runs: runs(0) };
-        assert_eq!(catalog.apply(back), refused);
+        let restart = Change::Announce { node: 1, incarnation: 1, addresses, zone: String::new(), release: release(0) };
+        assert_eq!(catalog.apply(restart), rejected);
         assert_eq!(catalog, before);
     }
 }

@@ -1,4 +1,4 @@
-//! How a change changes the catalog: a pure function of the two.
+//! Applies changes to the catalog. The result is a pure function of the catalog and the change.
 
 mod audit;
 mod cluster;
@@ -18,7 +18,7 @@ mod versions;
 use std::collections::BTreeMap;
 
 use super::history::ViewParts;
-use super::{Catalog, Change, Decision, Refusal};
+use super::{Catalog, CatalogRejection, Change, Decision};
 use crate::codec::{self, CodecError};
 use crate::ids::TenantId;
 use crate::release::TENANT_ISOLATION;
@@ -26,57 +26,61 @@ use crate::share::{Claimant, Shortage, Usage};
 use crate::tenant::SettingsPatch;
 
 impl Catalog {
-    /// Opens a command of the log and applies it. One that release 0.1 wrote is applied as it did that: it did not remember what
-    /// versions covered that it gave up, and some voters may have applied the command then.
+    /// Decodes a Raft log command and applies it.
+    ///
+    /// A command written by release 0.1 keeps that release's semantics, because some voters may have applied it while
+    /// running 0.1: the coverage of discarded list versions is not recorded.
     pub fn apply_encoded(&mut self, command: &[u8]) -> Result<Decision, CodecError> {
-        let change = codec::open(command)?;
+        let change = codec::decode_stored(command)?;
         if !codec::is_codec3(command) {
             return Ok(self.apply(change));
         }
-        let known: BTreeMap<_, _> = self.registries.iter().map(|(id, known)| (*id, known.given_up.clone())).collect();
+        let saved: BTreeMap<_, _> =
+            self.registries.iter().map(|(id, saved)| (*id, saved.discarded_coverage.clone())).collect();
         let decision = self.apply(change);
         for (id, registry) in &mut self.registries {
-            registry.given_up = known.get(id).cloned().unwrap_or_default();
+            registry.discarded_coverage = saved.get(id).cloned().unwrap_or_default();
         }
         Ok(decision)
     }
 
-    /// Applies one change. A refused one, or one that says what is the case already, leaves the revision as it is.
+    /// Applies one change. A rejected or no-op change does not increment the revision.
     pub fn apply(&mut self, change: Change) -> Decision {
-        let (by, change) = change.bare();
+        let (actor, change) = change.into_parts();
         if self.level < TENANT_ISOLATION || !change.is_recorded() {
-            return self.apply_recorded(by, change);
+            return self.apply_and_record(actor, change);
         }
-        let (revision, tenant, at_ms) = (self.view_revision, self.tenant_of(&change), by.as_ref().map(|by| by.at_ms));
+        let (revision, tenant, at_ms) =
+            (self.view_revision, self.affected_tenant(&change), actor.as_ref().map(|actor| actor.at_ms));
         let is_restore = matches!(change, Change::BeginRestore { .. } | Change::FinishRestore(_));
-        let before = at_ms.filter(|_| !is_restore).map(|at_ms| (ViewParts::of(self), at_ms));
-        let decision = self.apply_recorded(by, change);
+        let before = at_ms.filter(|_| !is_restore).map(|at_ms| (ViewParts::from_catalog(self), at_ms));
+        let decision = self.apply_and_record(actor, change);
         match before {
             _ if self.view_revision == revision => {}
-            Some((before, at_ms)) => self.remember(&before, tenant, at_ms),
+            Some((before, at_ms)) => self.record_history_step(&before, tenant, at_ms),
             None => self.history.restart(at_ms),
         }
         decision
     }
 
-    fn apply_bare(&mut self, change: Change) -> Decision {
+    fn dispatch(&mut self, change: Change) -> Decision {
         let before = self.revision;
-        if self.founding.is_none() && !matches!(change, Change::Found(_)) {
-            return Decision::Refused(Refusal::NotFounded);
+        if self.bootstrap.is_none() && !matches!(change, Change::Bootstrap(_)) {
+            return Decision::Refused(CatalogRejection::NotBootstrapped);
         }
         if !self.may_change(&change) {
-            return Decision::Refused(Refusal::Restoring);
+            return Decision::Refused(CatalogRejection::Restoring);
         }
         if self.is_kept_empty() && change.prevents_restore() {
-            return Decision::Refused(Refusal::AwaitingRestore);
+            return Decision::Refused(CatalogRejection::AwaitingRestore);
         }
         let decision = match change {
-            Change::Found(founding) => self.found(founding),
-            Change::RegisterNode { incarnation, addresses, zone, runs } => {
-                self.register_node(incarnation, addresses, zone, runs)
+            Change::Bootstrap(config) => self.apply_bootstrap(config),
+            Change::RegisterNode { incarnation, addresses, zone, release } => {
+                self.register_node(incarnation, addresses, zone, release)
             }
             Change::PlaceShards(map) => self.place_shards(map),
-            Change::SetDuty { node, duty } => self.set_duty(node, duty),
+            Change::SetNodeMode { node, mode } => self.set_node_mode(node, mode),
             Change::RetireNode { node } => self.retire_node(node),
             Change::AdoptPlan { id, purpose, moves } => self.adopt_plan(id, purpose, moves),
             Change::FinishMove { plan, step, now_ms } => self.finish_move(plan, step, now_ms),
@@ -84,16 +88,16 @@ impl Catalog {
             Change::CancelPlan { id } => self.cancel_plan(id),
             Change::ReportDamage { incarnation } => self.report_damage(incarnation),
             Change::GrantRepair { node } => self.grant_repair(node),
-            Change::Succeed { damaged, incarnation } => self.succeed(damaged, incarnation),
+            Change::RecordSuccessor { damaged, incarnation } => self.record_successor(damaged, incarnation),
             Change::CreateRegistry(new) => self.create_registry(new),
             Change::UpdateRegistry { registry, edition, settings } => self.update_registry(registry, edition, settings),
             Change::RetireRegistry { registry } => self.retire_registry(registry),
             Change::BeginVersion { registry, load, now_ms } => self.begin_version(registry, load, now_ms),
             Change::SealVersion { registry, version, content } => self.seal_version(registry, version, content),
             Change::Activate { registry, version, from, now_ms } => self.activate(registry, version, from, now_ms),
-            Change::Summon { registry, version } => self.summon(registry, version),
+            Change::Preload { registry, version } => self.preload(registry, version),
             Change::Discard { registry, version } => self.discard(registry, version),
-            Change::Forget { registry, versions, holding } => self.forget(registry, &versions, &holding),
+            Change::Forget { registry, versions, holding } => self.remove_discarded(registry, &versions, &holding),
             Change::CreateTenant { name, terms } => self.create_tenant(name, terms),
             Change::UpdateTenant { tenant, edition, terms } => {
                 self.patch_tenant(0, SettingsPatch { terms: Some(terms), ..SettingsPatch::new(tenant, Some(edition)) })
@@ -112,19 +116,19 @@ impl Catalog {
             Change::RestoreKeys { hmac_keys, keys } => self.restore_keys(hmac_keys, keys),
             Change::NoteExpiry { registry, notice } => self.note_expiry(registry, notice),
             Change::Read => self.done(),
-            Change::Recover { id, why, lost, shards, now_ms } => self.recover(id, why, lost, shards, now_ms),
-            Change::Announce { node, incarnation, addresses, zone, runs } => {
-                self.announce(node, incarnation, addresses, zone, runs)
+            Change::Recover { id, reason, lost, shards, now_ms } => self.recover(id, reason, lost, shards, now_ms),
+            Change::Announce { node, incarnation, addresses, zone, release } => {
+                self.announce(node, incarnation, addresses, zone, release)
             }
             Change::RaiseLevel { to } => self.raise_level(to),
             Change::HoldLevel { at } => self.hold_level(at),
             Change::CreateKey(key) => self.create_key(key),
             Change::RotateKey { key, ends_ms, successor } => self.rotate_key(key, ends_ms, successor),
             Change::RevokeKey { key, now_ms } => self.revoke_key(key, now_ms),
-            Change::Audited { .. } => unreachable!("the change is bare"),
+            Change::Audited { .. } => unreachable!("the change was already unwrapped"),
             Change::OpenAudit { key } => self.open_audit(key),
             Change::CloseAudit => self.close_audit(),
-            Change::Archived { through } => self.forget_archived(through),
+            Change::Archived { through } => self.trim_archived(through),
             Change::SetAuditPolicy { tenant, edition, policy } => {
                 let patch = SettingsPatch { audit: Some(policy), ..SettingsPatch::new(tenant, Some(edition)) };
                 self.patch_tenant(crate::audit::LEVEL, patch)
@@ -145,42 +149,42 @@ impl Catalog {
     /// Rejects one more entry for `owner` beyond the limit or the owner's share. `owners` has the owner of each existing entry.
     fn check_share(
         &self,
-        what: &str,
+        resource: &str,
         limit: usize,
         owner: Option<TenantId>,
         owners: impl Iterator<Item = Option<TenantId>>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), CatalogRejection> {
         let (total, own) = owners.fold((0, 0), |(total, own), other| (total + 1, own + usize::from(other == owner)));
         // Only administrators create entries without an owner, so those have no share.
         let has_share = owner.is_some() && self.level >= TENANT_ISOLATION && self.tenants.len() > 1;
         let claimant = if has_share { Claimant::Tenant } else { Claimant::OnlyTenant };
-        Usage { limit, total, own }.check(claimant, 1).map_err(|why| match why {
-            Shortage::Limit => Refusal::Full(what.into()),
-            Shortage::Share => Refusal::ShareUsed(what.into()),
+        Usage { limit, total, own }.check(claimant, 1).map_err(|shortage| match shortage {
+            Shortage::Limit => CatalogRejection::Full(resource.into()),
+            Shortage::Share => CatalogRejection::ShareUsed(resource.into()),
         })
     }
 
-    fn bump(&mut self) -> u64 {
+    fn bump_revision(&mut self) -> u64 {
         self.revision += 1;
         self.revision
     }
 
-    /// Like `bump`, for a change that can change a verdict.
-    fn bump_view(&mut self) -> u64 {
-        self.view_revision = self.bump();
+    /// Like `bump_revision`, for a change that can affect a verdict.
+    fn bump_view_revision(&mut self) -> u64 {
+        self.view_revision = self.bump_revision();
         self.revision
     }
 
-    fn done(&self) -> Result<Decision, Refusal> {
+    fn done(&self) -> Result<Decision, CatalogRejection> {
         Ok(Decision::Done { revision: self.revision })
     }
 }
 
-/// A cluster of two shards, each three times, without nodes.
+/// A catalog bootstrapped with 2 shards, 3 replicas per shard and no nodes.
 #[cfg(test)]
-pub(super) fn founded() -> Catalog {
+pub(super) fn bootstrapped() -> Catalog {
     let mut catalog = Catalog::default();
-    catalog.apply(Change::Found(crate::catalog::Founding {
+    catalog.apply(Change::Bootstrap(crate::catalog::BootstrapConfig {
         cluster: 1,
         log_key: [0; 32],
         shards: 2,

@@ -1,103 +1,109 @@
-//! Recoveries: shards without a majority go on from one replica each, and the nodes that are gone never come back.
+//! Applies unsafe recovery: each shard that lost its quorum restarts from one surviving replica, and the lost nodes can
+//! never rejoin under their IDs.
 
 use std::collections::BTreeSet;
 
-use crate::catalog::recoveries::{Lineage, MAX_REASON, MAX_RECOVERIES, Recovery, Survivor};
-use crate::catalog::{Catalog, Decision, Duty, Refusal, Repair};
+use crate::catalog::recoveries::{Lineage, MAX_RECOVERIES, MAX_RECOVERY_REASON_BYTES, Recovery, Survivor};
+use crate::catalog::{Catalog, CatalogRejection, Decision, NodeMode, RepairState};
 use crate::ids::{NodeId, RequestId, ShardId};
 
 impl Catalog {
-    /// Whoever proposes it has looked at who answers, and was told by name what is given up; what the catalog alone can
-    /// tell is held here, whoever proposes.
+    /// The proposer has checked which nodes respond, and the operator has named the lost ones. Everything that the
+    /// catalog alone can verify is enforced here, regardless of the proposer.
     pub(super) fn recover(
         &mut self,
         id: RequestId,
-        why: String,
+        reason: String,
         lost: BTreeSet<NodeId>,
         shards: Vec<Survivor>,
         at_ms: u64,
-    ) -> Result<Decision, Refusal> {
+    ) -> Result<Decision, CatalogRejection> {
         if self.recoveries.past.iter().any(|past| past.id == id) {
             return self.done();
         }
         if self.recoveries.past.len() >= MAX_RECOVERIES {
-            return Err(Refusal::Full("recoveries".into()));
+            return Err(CatalogRejection::Full("recoveries".into()));
         }
         if let Some(unknown) = lost.iter().find(|node| !self.nodes.contains_key(node)) {
-            return Err(Refusal::UnknownNode(*unknown));
+            return Err(CatalogRejection::UnknownNode(*unknown));
         }
         let distinct: BTreeSet<ShardId> = shards.iter().map(|survivor| survivor.shard).collect();
-        if why.len() > MAX_REASON || shards.is_empty() || distinct.len() < shards.len() {
-            return Err(bad("the request has no shards or a duplicate shard, or its reason is too long"));
+        if reason.len() > MAX_RECOVERY_REASON_BYTES || shards.is_empty() || distinct.len() < shards.len() {
+            return Err(invalid_recovery("the request has no shards or a duplicate shard, or its reason is too long"));
         }
-        shards.iter().try_for_each(|survivor| self.may_go_on(survivor, &lost))?;
+        shards.iter().try_for_each(|survivor| self.check_survivor(survivor, &lost))?;
 
         self.stop_moves(&distinct, &lost, at_ms);
         for survivor in &shards {
-            self.go_on_from(survivor, &lost);
+            self.restart_from(survivor, &lost);
         }
-        let folder = |node: &NodeId| (*node, self.nodes[node].incarnation);
-        let folders = lost.iter().map(folder).collect();
+        let with_incarnation = |node: &NodeId| (*node, self.nodes[node].incarnation);
+        let incarnations = lost.iter().map(with_incarnation).collect();
         for node in &lost {
-            self.moves.duties.insert(*node, Duty::Lost);
-            if !matches!(self.moves.repairs.get(node), Some(Repair::Succeeded(_))) {
-                // Whoever comes back under this id gives its data up, and joins as another node.
-                self.moves.repairs.insert(*node, Repair::Granted);
+            self.moves.node_modes.insert(*node, NodeMode::Lost);
+            if !matches!(self.moves.repairs.get(node), Some(RepairState::Succeeded(_))) {
+                // If this node returns, it discards its data and joins as a new node.
+                self.moves.repairs.insert(*node, RepairState::Granted);
             }
         }
-        // Routers are told by the answers of nodes: what they know then includes all that was decided before.
-        let revision = self.bump_view();
-        self.recoveries.past.push(Recovery { id, why, at_ms, revision, lost: folders, shards });
+        // Node responses propagate the view revision, so a router that learns of the recovery also has all earlier
+        // changes.
+        let revision = self.bump_view_revision();
+        self.recoveries.past.push(Recovery { id, reason, at_ms, revision, lost: incarnations, shards });
         self.done()
     }
 
-    /// Whether a shard has lost its majority with these nodes, and can go on from this replica.
-    fn may_go_on(&self, survivor: &Survivor, lost: &BTreeSet<NodeId>) -> Result<(), Refusal> {
+    /// Checks that the shard has no quorum without the `lost` nodes, and that it can restart from `survivor`.
+    fn check_survivor(&self, survivor: &Survivor, lost: &BTreeSet<NodeId>) -> Result<(), CatalogRejection> {
         let Survivor { shard, node, generation, .. } = *survivor;
         let hosts = self.hosts(shard);
         let replicas = self.shard_map.replicas(shard).len();
         if generation != self.generation(shard) {
-            return Err(bad(&format!("shard {shard} was recovered in the meantime; check its status again")));
+            return Err(invalid_recovery(&format!(
+                "shard {shard} was recovered in the meantime; check its status again"
+            )));
         }
-        let has_left = matches!(self.moves.repairs.get(&node), Some(Repair::Granted | Repair::Succeeded(_)));
-        if !hosts.contains(&node) || lost.contains(&node) || has_left || self.duty(node) == Duty::Lost {
-            return Err(bad(&format!("shard {shard} has no usable replica on node {node}")));
+        let data_discarded =
+            matches!(self.moves.repairs.get(&node), Some(RepairState::Granted | RepairState::Succeeded(_)));
+        if !hosts.contains(&node) || lost.contains(&node) || data_discarded || self.node_mode(node) == NodeMode::Lost {
+            return Err(invalid_recovery(&format!("shard {shard} has no usable replica on node {node}")));
         }
         if hosts.iter().filter(|host| lost.contains(host)).count() < replicas - replicas / 2 {
-            return Err(bad(&format!("shard {shard} still has a quorum without the lost nodes")));
+            return Err(invalid_recovery(&format!("shard {shard} still has a quorum without the lost nodes")));
         }
         Ok(())
     }
 
-    /// Moves of these shards, or to these nodes, cannot be finished any more.
+    /// Cancels the plan if it has moves of these shards or to these nodes, which can no longer finish. Drops the
+    /// shards' moves.
     fn stop_moves(&mut self, shards: &BTreeSet<ShardId>, lost: &BTreeSet<NodeId>, now_ms: u64) {
         let Some(plan) = &mut self.moves.plan else { return };
-        let ends = |step: &crate::catalog::Move| shards.contains(&step.shard);
-        plan.cancelled |= plan.left.iter().any(|step| ends(step) || lost.contains(&step.to));
+        let is_affected = |step: &crate::catalog::Move| shards.contains(&step.shard);
+        plan.cancelled |= plan.remaining.iter().any(|step| is_affected(step) || lost.contains(&step.to));
         while let Some(step) =
-            self.moves.plan.as_ref().and_then(|plan| plan.left.iter().find(|step| ends(step)).copied())
+            self.moves.plan.as_ref().and_then(|plan| plan.remaining.iter().find(|step| is_affected(step)).copied())
         {
             self.end_move(&step, false, now_ms);
         }
     }
 
-    /// The shard map names one replica; the places of the others are to be filled.
-    fn go_on_from(&mut self, survivor: &Survivor, lost: &BTreeSet<NodeId>) {
+    /// Makes the survivor the shard's only replica, and marks the other replica slots as vacant.
+    fn restart_from(&mut self, survivor: &Survivor, lost: &BTreeSet<NodeId>) {
         let Survivor { shard, node, generation, .. } = *survivor;
         let Some(replicas) = self.shard_map.replicas.get_mut(shard.0 as usize) else { return };
         let before = std::mem::replace(replicas, vec![node]);
-        let (gone, dropped): (Vec<NodeId>, Vec<NodeId>) =
+        let (on_lost_nodes, on_live_nodes): (Vec<NodeId>, Vec<NodeId>) =
             before.iter().copied().filter(|other| *other != node).partition(|other| lost.contains(other));
         let vacant = self.recoveries.vacant.entry(shard).or_default();
-        let places = before.len() + vacant.len() - 1;
-        for _ in dropped {
-            // Its node is there and may take a replica again, so the place needs a name that no node has.
+        let slots = before.len() + vacant.len() - 1;
+        for _ in on_live_nodes {
+            // This node is alive and may receive a replica again, so label its slot with an ID that no node has.
             self.next.node += 1;
             vacant.push(self.next.node);
         }
-        vacant.extend(gone);
-        // A replica that was on its way had the place of another one.
-        vacant.truncate(places);
+        vacant.extend(on_lost_nodes);
+        // If the survivor was the target of a move, it already fills one of the old slots.
+        vacant.truncate(slots);
         if vacant.is_empty() {
             self.recoveries.vacant.remove(&shard);
         }
@@ -106,22 +112,22 @@ impl Catalog {
     }
 }
 
-fn bad(why: &str) -> Refusal {
-    Refusal::BadRecovery(why.to_owned())
+fn invalid_recovery(reason: &str) -> CatalogRejection {
+    CatalogRejection::BadRecovery(reason.to_owned())
 }
 
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
 
-    use super::super::founded;
+    use super::super::bootstrapped;
     use super::*;
-    use crate::catalog::{Change, Move, NodeAddresses, Purpose, ShardMap};
+    use crate::catalog::{Change, Move, NodeAddresses, PlanInfo, ShardMap};
     use crate::ids::Position;
 
-    /// Shard 0 on nodes 1, 2, 3, shard 1 on nodes 3, 4, 5; node 6 holds nothing.
+    /// Shard 0 on nodes 1, 2 and 3, and shard 1 on nodes 3, 4 and 5. Node 6 has no replicas.
     fn catalog() -> Catalog {
-        let mut catalog = founded();
+        let mut catalog = bootstrapped();
         (1..=6).for_each(|node| {
             join(&mut catalog, node);
         });
@@ -131,7 +137,7 @@ mod tests {
 
     fn join(catalog: &mut Catalog, incarnation: u128) -> Decision {
         let addresses = NodeAddresses { service: format!("n{incarnation}:1"), raft: format!("n{incarnation}:2") };
-        catalog.apply(Change::RegisterNode { incarnation, addresses, zone: String::new(), runs: Default::default() })
+        catalog.apply(Change::RegisterNode { incarnation, addresses, zone: String::new(), release: Default::default() })
     }
 
     fn survivor(shard: u32, node: NodeId, generation: u64) -> Survivor {
@@ -141,72 +147,79 @@ mod tests {
     fn recover(catalog: &mut Catalog, id: u128, lost: &[NodeId], shards: &[Survivor]) -> Decision {
         catalog.apply(Change::Recover {
             id: RequestId(id),
-            why: "two machines burnt".into(),
+            reason: "two machines burnt".into(),
             lost: lost.iter().copied().collect(),
             shards: shards.to_vec(),
             now_ms: 7,
         })
     }
 
-    fn done(decision: &Decision) -> bool {
+    fn is_done(decision: &Decision) -> bool {
         matches!(decision, Decision::Done { .. })
     }
 
     fn adopt(catalog: &mut Catalog, id: u128, moves: &[Move]) -> Decision {
-        let purpose = Purpose { why: "test".into(), throttle: 0, made_ms: 1 };
+        let purpose = PlanInfo { reason: "test".into(), throttle: 0, made_ms: 1 };
         catalog.apply(Change::AdoptPlan { id: RequestId(id), purpose, moves: moves.to_vec() })
     }
 
     #[test]
-    fn a_shard_goes_on_from_one_replica_and_its_places_are_filled_by_moves() {
+    fn shard_restarts_from_survivor_and_moves_fill_vacancies() {
         let mut catalog = catalog();
         let view = catalog.view_revision;
-        assert!(done(&recover(&mut catalog, 1, &[1, 2], &[survivor(0, 3, 0)])));
-        assert!(catalog.view_revision > view, "routers are told by the answers of nodes");
+        assert!(is_done(&recover(&mut catalog, 1, &[1, 2], &[survivor(0, 3, 0)])));
+        assert!(catalog.view_revision > view, "the view revision should advance to notify routers");
         assert_eq!(catalog.shard_map.replicas, [vec![3], vec![3, 4, 5]]);
         assert_eq!((catalog.generation(ShardId(0)), catalog.generation(ShardId(1))), (1, 0));
-        assert_eq!(catalog.places()[0], [3, 1, 2]);
-        assert!(catalog.moves.moved.contains(&ShardId(0)), "it is never founded again");
+        assert_eq!(catalog.replica_slots()[0], [3, 1, 2]);
+        assert!(catalog.moves.moved.contains(&ShardId(0)), "the shard must not be bootstrapped again");
         let before = catalog.clone();
-        assert!(done(&recover(&mut catalog, 1, &[1, 2], &[survivor(0, 3, 0)])), "said twice, it is done once");
+        assert!(is_done(&recover(&mut catalog, 1, &[1, 2], &[survivor(0, 3, 0)])), "a retry should succeed");
         assert_eq!(catalog, before);
         let moves = [Move { shard: ShardId(0), to: 6, from: 1 }, Move { shard: ShardId(0), to: 4, from: 2 }];
-        assert!(matches!(adopt(&mut catalog, 2, &[moves[0], moves[0]]), Decision::Refused(Refusal::BadPlan(_))));
-        assert!(done(&adopt(&mut catalog, 2, &moves)));
-        for (step, left) in moves.into_iter().zip([1, 0]) {
+        assert!(matches!(
+            adopt(&mut catalog, 2, &[moves[0], moves[0]]),
+            Decision::Refused(CatalogRejection::BadPlan(_))
+        ));
+        assert!(is_done(&adopt(&mut catalog, 2, &moves)));
+        for (step, vacancies) in moves.into_iter().zip([1, 0]) {
             catalog.apply(Change::FinishMove { plan: RequestId(2), step, now_ms: 9 });
-            assert_eq!(catalog.recoveries.lacks(ShardId(0)), left);
+            assert_eq!(catalog.recoveries.vacancies(ShardId(0)), vacancies);
         }
         assert_eq!(catalog.shard_map.replicas[0], [3, 6, 4]);
         let past = &catalog.recoveries.past[0];
-        assert_eq!((past.why.as_str(), past.at_ms, past.lost.len()), ("two machines burnt", 7, 2));
+        assert_eq!((past.reason.as_str(), past.at_ms, past.lost.len()), ("two machines burnt", 7, 2));
         assert_eq!(past.shards, [survivor(0, 3, 0)]);
     }
 
     #[test]
-    fn who_was_given_up_never_comes_back_under_its_id_nor_with_its_folder() {
+    fn lost_node_cannot_rejoin_with_its_id_or_data() {
         let mut catalog = catalog();
         recover(&mut catalog, 1, &[1, 2], &[survivor(0, 3, 0)]);
-        assert_eq!(catalog.given_up(), [1, 2].into());
-        for duty in [Duty::Serving, Duty::Draining] {
-            let set = catalog.apply(Change::SetDuty { node: 1, duty });
-            assert_eq!(set, Decision::Refused(Refusal::GaveUp(1)));
+        assert_eq!(catalog.nodes_declared_lost(), [1, 2].into());
+        for mode in [NodeMode::Serving, NodeMode::Draining] {
+            let decision = catalog.apply(Change::SetNodeMode { node: 1, mode });
+            assert_eq!(decision, Decision::Refused(CatalogRejection::DataDiscarded(1)));
         }
-        assert_eq!(join(&mut catalog, 1), Decision::Refused(Refusal::Gone(1)));
-        assert!(done(&catalog.apply(Change::RetireNode { node: 1 })), "it holds nothing");
-        assert_eq!(join(&mut catalog, 1), Decision::Refused(Refusal::Gone(1)), "nor when it is forgotten");
+        assert_eq!(join(&mut catalog, 1), Decision::Refused(CatalogRejection::NodeLost(1)));
+        assert!(is_done(&catalog.apply(Change::RetireNode { node: 1 })), "the node has no replicas");
+        assert_eq!(
+            join(&mut catalog, 1),
+            Decision::Refused(CatalogRejection::NodeLost(1)),
+            "still rejected after retirement"
+        );
         assert!(
             matches!(join(&mut catalog, 77), Decision::Node { id: 7, .. }),
-            "without its folder it is another node"
+            "a new data directory should join as a new node"
         );
         assert!(matches!(adopt(&mut catalog, 3, &[Move { shard: ShardId(1), to: 2, from: 3 }]), Decision::Refused(_)));
     }
 
     #[test]
-    fn a_shard_that_has_a_majority_or_was_recovered_meanwhile_is_left_alone() {
+    fn unneeded_or_stale_recovery_is_rejected() {
         let mut catalog = catalog();
         let before = catalog.clone();
-        for (lost, from) in [
+        for (lost, candidate) in [
             (&[1][..], survivor(0, 3, 0)),
             (&[1, 4], survivor(0, 3, 0)),
             (&[1, 3], survivor(0, 3, 0)),
@@ -214,32 +227,35 @@ mod tests {
             (&[1, 2], survivor(0, 3, 1)),
             (&[1, 2], survivor(9, 3, 0)),
         ] {
-            let decision = recover(&mut catalog, 1, lost, &[from]);
-            assert!(matches!(decision, Decision::Refused(Refusal::BadRecovery(_))), "{lost:?} {from:?}: {decision:?}");
+            let decision = recover(&mut catalog, 1, lost, &[candidate]);
+            assert!(
+                matches!(decision, Decision::Refused(CatalogRejection::BadRecovery(_))),
+                "{lost:?} {candidate:?}: {decision:?}"
+            );
         }
         assert_eq!(
             recover(&mut catalog, 1, &[1, 99], &[survivor(0, 3, 0)]),
-            Decision::Refused(Refusal::UnknownNode(99))
+            Decision::Refused(CatalogRejection::UnknownNode(99))
         );
-        assert!(matches!(recover(&mut catalog, 1, &[1, 2], &[]), Decision::Refused(Refusal::BadRecovery(_))));
+        assert!(matches!(recover(&mut catalog, 1, &[1, 2], &[]), Decision::Refused(CatalogRejection::BadRecovery(_))));
         assert_eq!(catalog, before);
         recover(&mut catalog, 1, &[1, 2], &[survivor(0, 3, 0)]);
         let again = recover(&mut catalog, 2, &[1, 2], &[survivor(0, 3, 0)]);
-        assert!(matches!(again, Decision::Refused(Refusal::BadRecovery(_))));
+        assert!(matches!(again, Decision::Refused(CatalogRejection::BadRecovery(_))));
     }
 
     #[test]
-    fn moves_of_the_shard_end_and_one_that_was_on_its_way_may_be_what_is_left() {
+    fn recovery_drops_moves_and_can_use_incoming_replica() {
         let mut catalog = catalog();
         let moves = [Move { shard: ShardId(0), to: 6, from: 2 }, Move { shard: ShardId(1), to: 1, from: 5 }];
         adopt(&mut catalog, 5, &moves);
-        assert!(done(&recover(&mut catalog, 1, &[1, 3], &[survivor(0, 6, 0)])));
+        assert!(is_done(&recover(&mut catalog, 1, &[1, 3], &[survivor(0, 6, 0)])));
         assert_eq!(catalog.shard_map.replicas[0], [6]);
         let vacant = &catalog.recoveries.vacant[&ShardId(0)];
         assert_eq!(vacant.len(), 2, "three replicas, as before");
-        assert!(vacant.iter().all(|name| catalog.nodes.get(name).is_none_or(|_| *name == 1)), "{vacant:?}");
-        let plan = catalog.moves.plan.as_ref().expect("the other move is to be taken back");
-        assert!(plan.cancelled && plan.left == [moves[1]] && plan.dropped == 1);
+        assert!(vacant.iter().all(|slot| catalog.nodes.get(slot).is_none_or(|_| *slot == 1)), "{vacant:?}");
+        let plan = catalog.moves.plan.as_ref().expect("the other move should await rollback");
+        assert!(plan.cancelled && plan.remaining == [moves[1]] && plan.dropped == 1);
     }
 
     #[test]
@@ -249,16 +265,16 @@ mod tests {
         adopt(&mut catalog, 2, &[Move { shard: ShardId(0), to: 6, from: 1 }]);
         let step = Move { shard: ShardId(0), to: 6, from: 1 };
         catalog.apply(Change::FinishMove { plan: RequestId(2), step, now_ms: 9 });
-        assert!(done(&recover(&mut catalog, 3, &[3], &[survivor(0, 6, 1)])));
-        assert_eq!((catalog.generation(ShardId(0)), catalog.places()[0].len()), (2, 3));
-        assert_eq!(catalog.shard_map.replicas[1], [3, 4, 5], "node 3 is to be replaced there, as any lost node");
+        assert!(is_done(&recover(&mut catalog, 3, &[3], &[survivor(0, 6, 1)])));
+        assert_eq!((catalog.generation(ShardId(0)), catalog.replica_slots()[0].len()), (2, 3));
+        assert_eq!(catalog.shard_map.replicas[1], [3, 4, 5], "shard 1 keeps lost node 3 until it is replaced");
     }
 
     proptest! {
-        /// Whatever is lost and named: a shard keeps its number of places, all different, and goes on only from a replica
-        /// that it had on a node that is left, having lost its majority.
+        /// For any input, each shard keeps the same number of distinct replica slots. Recovery succeeds only if the
+        /// shard lost its quorum and the survivor is one of its replicas on a node that is not lost.
         #[test]
-        fn a_recovery_keeps_the_number_of_places(
+        fn recovery_preserves_replica_slot_count(
             lost in proptest::collection::btree_set(1u64..=6, 1..5),
             nodes in proptest::collection::vec(1u64..=6, 1..3),
         ) {
@@ -267,17 +283,17 @@ mod tests {
             let shards: Vec<Survivor> = nodes.iter().zip(0..).map(|(node, shard)| survivor(shard, *node, 0)).collect();
             let lost: Vec<NodeId> = lost.into_iter().collect();
             let decision = recover(&mut catalog, 1, &lost, &shards);
-            let fits = shards.iter().all(|from| {
-                let had = before.shard_map.replicas(from.shard);
-                had.contains(&from.node)
-                    && !lost.contains(&from.node)
-                    && had.iter().filter(|node| lost.contains(node)).count() >= 2
+            let is_valid = shards.iter().all(|candidate| {
+                let old_replicas = before.shard_map.replicas(candidate.shard);
+                old_replicas.contains(&candidate.node)
+                    && !lost.contains(&candidate.node)
+                    && old_replicas.iter().filter(|node| lost.contains(node)).count() >= 2
             });
-            prop_assert_eq!(done(&decision), fits, "{:?}", decision);
-            for (shard, places) in catalog.places().iter().enumerate() {
-                prop_assert_eq!(places.iter().collect::<BTreeSet<_>>().len(), 3, "shard {}", shard);
+            prop_assert_eq!(is_done(&decision), is_valid, "{:?}", decision);
+            for (shard, slots) in catalog.replica_slots().iter().enumerate() {
+                prop_assert_eq!(slots.iter().collect::<BTreeSet<_>>().len(), 3, "shard {}", shard);
             }
-            if !fits {
+            if !is_valid {
                 prop_assert_eq!(catalog, before);
             }
         }

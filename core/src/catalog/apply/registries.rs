@@ -1,30 +1,30 @@
-//! Registries: made, changed, given up.
+//! Creates, updates and retires registries. An *edition* is a resource version that detects lost updates.
 
 use std::collections::BTreeMap;
 
-use crate::catalog::{Catalog, Decision, MAX_REGISTRIES, NewRegistry, Refusal};
+use crate::catalog::{Catalog, CatalogRejection, Decision, MAX_REGISTRIES, NewRegistry};
 use crate::ids::RegistryId;
-use crate::registry::{Extent, Registry, Settings, SyncState, check_name};
+use crate::registry::{CoverageUnion, Registry, Settings, SyncState, check_name};
 
 impl Catalog {
-    pub(super) fn create_registry(&mut self, new: NewRegistry) -> Result<Decision, Refusal> {
+    pub(super) fn create_registry(&mut self, new: NewRegistry) -> Result<Decision, CatalogRejection> {
         check_name(&new.name)?;
         if new.kind.is_line_type() {
             self.check_level(crate::release::TENANT_ISOLATION)?;
         }
-        if let Some(known) = self.registry_named(&new.name) {
-            let same = known.kind == new.kind && known.owner == new.owner && known.settings == new.settings;
-            return if same && !known.retired {
-                Ok(Decision::Registry { id: known.id, revision: self.revision })
+        if let Some(existing) = self.registry_named(&new.name) {
+            let same = existing.kind == new.kind && existing.owner == new.owner && existing.settings == new.settings;
+            return if same && !existing.retired {
+                Ok(Decision::Registry { id: existing.id, revision: self.revision })
             } else {
-                Err(Refusal::NameTaken)
+                Err(CatalogRejection::NameTaken)
             };
         }
         if new.owner.is_some_and(|owner| !self.tenants.contains_key(&owner)) {
-            return Err(Refusal::UnknownTenant);
+            return Err(CatalogRejection::UnknownTenant);
         }
         if self.registries.len() >= MAX_REGISTRIES {
-            return Err(Refusal::Full("registries".into()));
+            return Err(CatalogRejection::Full("registries".into()));
         }
         self.next.registry += 1;
         let id = RegistryId(self.next.registry);
@@ -39,13 +39,13 @@ impl Catalog {
             created_ms: new.now_ms,
             active: None,
             previous: None,
-            summoned: None,
+            preloading: None,
             versions: BTreeMap::new(),
             sync: SyncState::default(),
-            given_up: Extent::default(),
+            discarded_coverage: CoverageUnion::default(),
         };
         self.registries.insert(id, registry);
-        let revision = self.bump_view();
+        let revision = self.bump_view_revision();
         Ok(Decision::Registry { id, revision })
     }
 
@@ -54,38 +54,38 @@ impl Catalog {
         registry: RegistryId,
         edition: u64,
         settings: Settings,
-    ) -> Result<Decision, Refusal> {
-        let registry = self.registries.get_mut(&registry).ok_or(Refusal::UnknownRegistry)?;
+    ) -> Result<Decision, CatalogRejection> {
+        let registry = self.registries.get_mut(&registry).ok_or(CatalogRejection::UnknownRegistry)?;
         if registry.retired {
-            return Err(Refusal::Retired);
+            return Err(CatalogRejection::Retired);
         }
         if registry.settings == settings {
             return self.done();
         }
         if registry.edition != edition {
-            return Err(Refusal::Edited);
+            return Err(CatalogRejection::ConcurrentChange);
         }
         if registry.settings.schedule != settings.schedule {
-            // It is due by the new schedule, which whoever follows the schedules sets.
+            // The scheduler computes the next sync time from the new schedule.
             registry.sync.next_ms = None;
         }
         registry.settings = settings;
         registry.edition += 1;
-        self.bump_view();
+        self.bump_view_revision();
         self.done()
     }
 
-    pub(super) fn retire_registry(&mut self, registry: RegistryId) -> Result<Decision, Refusal> {
+    pub(super) fn retire_registry(&mut self, registry: RegistryId) -> Result<Decision, CatalogRejection> {
         let required = self.tenants.values().find(|tenant| tenant.terms.requires.registries.contains_key(&registry));
         if let Some(tenant) = required {
-            return Err(Refusal::Required(tenant.name.clone()));
+            return Err(CatalogRejection::Required(tenant.name.clone()));
         }
-        let registry = self.registries.get_mut(&registry).ok_or(Refusal::UnknownRegistry)?;
+        let registry = self.registries.get_mut(&registry).ok_or(CatalogRejection::UnknownRegistry)?;
         if !registry.retired {
             registry.retired = true;
             registry.sync.next_ms = None;
             registry.sync.claim = None;
-            self.bump_view();
+            self.bump_view_revision();
         }
         self.done()
     }

@@ -1,61 +1,70 @@
-//! Nodes that have found damage in their data: reported, let go, and succeeded by themselves under another id.
+//! Applies node repairs: a node reports corrupt data, gets permission to discard it, and rejoins under a new ID. An
+//! *incarnation* is the random ID of a node's data directory.
 
 use std::collections::btree_map::Entry;
 
-use crate::catalog::{Catalog, Decision, Duty, Refusal, Repair};
+use crate::catalog::{Catalog, CatalogRejection, Decision, NodeMode, RepairState};
 use crate::ids::{NodeId, ShardId};
 
 impl Catalog {
-    pub(super) fn report_damage(&mut self, incarnation: u128) -> Result<Decision, Refusal> {
-        let id = self.node_of(incarnation).ok_or(Refusal::UnknownFolder)?;
+    pub(super) fn report_damage(&mut self, incarnation: u128) -> Result<Decision, CatalogRejection> {
+        let id = self.node_by_incarnation(incarnation).ok_or(CatalogRejection::UnknownDataDir)?;
         if let Entry::Vacant(entry) = self.moves.repairs.entry(id) {
-            entry.insert(Repair::Waiting);
-            self.bump();
+            entry.insert(RepairState::Waiting);
+            self.bump_revision();
         }
         Ok(Decision::Node { id, revision: self.revision })
     }
 
-    /// Whoever proposes it has looked at who answers; what the catalog alone can tell is held here, whoever proposes.
-    pub(super) fn grant_repair(&mut self, node: NodeId) -> Result<Decision, Refusal> {
+    /// Permits a corrupt node to discard its data. The proposer has checked which nodes respond. Everything that the
+    /// catalog alone can verify is enforced here, regardless of the proposer.
+    pub(super) fn grant_repair(&mut self, node: NodeId) -> Result<Decision, CatalogRejection> {
         match self.moves.repairs.get(&node) {
-            Some(Repair::Waiting) => {}
-            Some(Repair::Granted | Repair::Succeeded(_)) => return self.done(),
-            None => return Err(Refusal::NoRepair(node)),
+            Some(RepairState::Waiting) => {}
+            Some(RepairState::Granted | RepairState::Succeeded(_)) => return self.done(),
+            None => return Err(CatalogRejection::NoRepair(node)),
         }
-        // Its moves count on what it holds.
+        // The plan's moves rely on this node's replicas.
         if self.moves.plan.is_some() {
-            return Err(Refusal::PlanUnderWay);
+            return Err(CatalogRejection::PlanUnderWay);
         }
-        if let Some(shard) = self.shard_map.shards_of(node).find(|shard| !self.is_whole_without_damaged(*shard)) {
-            return Err(Refusal::Needed(node, shard));
+        if let Some(shard) = self.shard_map.shards_of(node).find(|shard| !self.has_intact_quorum(*shard)) {
+            return Err(CatalogRejection::NeededForQuorum(node, shard));
         }
-        self.moves.repairs.insert(node, Repair::Granted);
-        self.moves.duties.insert(node, Duty::Lost);
-        self.bump();
+        self.moves.repairs.insert(node, RepairState::Granted);
+        self.moves.node_modes.insert(node, NodeMode::Lost);
+        self.bump_revision();
         self.done()
     }
 
-    /// Once: two nodes never take the place of one.
-    pub(super) fn succeed(&mut self, damaged: u128, incarnation: u128) -> Result<Decision, Refusal> {
-        let old = self.node_of(damaged).ok_or(Refusal::UnknownFolder)?;
-        let new = self.node_of(incarnation).filter(|new| *new != old).ok_or(Refusal::UnknownFolder)?;
+    /// Records the new node as the successor of the corrupt one. A node can have only one successor.
+    pub(super) fn record_successor(
+        &mut self,
+        old_incarnation: u128,
+        incarnation: u128,
+    ) -> Result<Decision, CatalogRejection> {
+        let old = self.node_by_incarnation(old_incarnation).ok_or(CatalogRejection::UnknownDataDir)?;
+        let new =
+            self.node_by_incarnation(incarnation).filter(|new| *new != old).ok_or(CatalogRejection::UnknownDataDir)?;
         match self.moves.repairs.get_mut(&old) {
-            Some(repair @ Repair::Granted) => *repair = Repair::Succeeded(new),
-            Some(Repair::Succeeded(by)) if *by == new => return self.done(),
-            Some(Repair::Waiting | Repair::Succeeded(_)) | None => return Err(Refusal::NoRepair(old)),
+            Some(repair @ RepairState::Granted) => *repair = RepairState::Succeeded(new),
+            Some(RepairState::Succeeded(successor)) if *successor == new => return self.done(),
+            Some(RepairState::Waiting | RepairState::Succeeded(_)) | None => {
+                return Err(CatalogRejection::NoRepair(old));
+            }
         }
-        self.bump();
+        self.bump_revision();
         self.done()
     }
 
-    /// Whether a majority of a shard's replicas is on nodes that have found no damage.
-    fn is_whole_without_damaged(&self, shard: ShardId) -> bool {
+    /// Whether a majority of the shard's replicas are on nodes that have not reported corruption.
+    fn has_intact_quorum(&self, shard: ShardId) -> bool {
         let replicas = self.shard_map.replicas(shard);
         replicas.iter().filter(|node| !self.moves.repairs.contains_key(node)).count() > replicas.len() / 2
     }
 
-    /// The node of a data folder.
-    pub(super) fn node_of(&self, incarnation: u128) -> Option<NodeId> {
+    /// The node that owns the data directory with this incarnation.
+    pub(super) fn node_by_incarnation(&self, incarnation: u128) -> Option<NodeId> {
         self.nodes.values().find(|node| node.incarnation == incarnation).map(|node| node.id)
     }
 }
@@ -63,116 +72,125 @@ impl Catalog {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::catalog::{Change, Founding, Move, NodeAddresses, Purpose, ShardMap};
+    use crate::catalog::{BootstrapConfig, Change, Move, NodeAddresses, PlanInfo, ShardMap};
     use crate::ids::RequestId;
 
     fn catalog() -> Catalog {
         let mut catalog = Catalog::default();
-        let founding = Founding { cluster: 1, log_key: [0; 32], shards: 2, replication: 3, initial_nodes: 3 };
-        catalog.apply(Change::Found(founding));
+        let config = BootstrapConfig { cluster: 1, log_key: [0; 32], shards: 2, replication: 3, initial_nodes: 3 };
+        catalog.apply(Change::Bootstrap(config));
         for node in 1..=4u128 {
             let addresses = NodeAddresses { service: format!("n{node}:1"), raft: format!("n{node}:2") };
             catalog.apply(Change::RegisterNode {
                 incarnation: node,
                 addresses,
                 zone: String::new(),
-                runs: Default::default(),
+                release: Default::default(),
             });
         }
         catalog
     }
 
-    fn done(decision: &Decision) -> bool {
+    fn is_accepted(decision: &Decision) -> bool {
         matches!(decision, Decision::Done { .. } | Decision::Node { .. })
     }
 
     #[test]
-    fn a_damaged_node_is_let_go_succeeded_once_and_forgotten_when_it_is_retired() {
+    fn corrupt_node_is_replaced_once_and_then_retired() {
         let mut catalog = catalog();
         assert!(matches!(catalog.apply(Change::ReportDamage { incarnation: 3 }), Decision::Node { id: 3, .. }));
-        assert_eq!(catalog.duty(3), Duty::Serving, "it serves what it can until it is let go");
+        assert_eq!(catalog.node_mode(3), NodeMode::Serving, "the node serves until the repair is granted");
         assert_eq!(
-            catalog.apply(Change::Succeed { damaged: 3, incarnation: 4 }),
-            Decision::Refused(Refusal::NoRepair(3)),
-            "not before it was let go"
+            catalog.apply(Change::RecordSuccessor { damaged: 3, incarnation: 4 }),
+            Decision::Refused(CatalogRejection::NoRepair(3)),
+            "the repair must be granted first"
         );
-        assert!(done(&catalog.apply(Change::GrantRepair { node: 3 })));
-        assert_eq!((catalog.duty(3), catalog.moves.repairs[&3]), (Duty::Lost, Repair::Granted));
+        assert!(is_accepted(&catalog.apply(Change::GrantRepair { node: 3 })));
+        assert_eq!((catalog.node_mode(3), catalog.moves.repairs[&3]), (NodeMode::Lost, RepairState::Granted));
         for _ in 0..2 {
-            assert!(done(&catalog.apply(Change::Succeed { damaged: 3, incarnation: 4 })));
-            assert_eq!(catalog.moves.repairs[&3], Repair::Succeeded(4));
+            assert!(is_accepted(&catalog.apply(Change::RecordSuccessor { damaged: 3, incarnation: 4 })));
+            assert_eq!(catalog.moves.repairs[&3], RepairState::Succeeded(4));
         }
-        let other = catalog.apply(Change::Succeed { damaged: 3, incarnation: 2 });
-        assert_eq!(other, Decision::Refused(Refusal::NoRepair(3)), "two never take the place of one");
+        let other = catalog.apply(Change::RecordSuccessor { damaged: 3, incarnation: 2 });
+        assert_eq!(other, Decision::Refused(CatalogRejection::NoRepair(3)), "a node can have only one successor");
         let before = catalog.clone();
         catalog.apply(Change::ReportDamage { incarnation: 3 });
         catalog.apply(Change::GrantRepair { node: 3 });
-        assert_eq!(catalog, before, "what was said before changes nothing");
-        assert!(done(&catalog.apply(Change::RetireNode { node: 3 })));
+        assert_eq!(catalog, before, "retries should change nothing");
+        assert!(is_accepted(&catalog.apply(Change::RetireNode { node: 3 })));
         assert!(catalog.moves.repairs.is_empty());
         assert_eq!(
             catalog.apply(Change::ReportDamage { incarnation: 3 }),
-            Decision::Refused(Refusal::UnknownFolder),
-            "nobody counts on it any more"
+            Decision::Refused(CatalogRejection::UnknownDataDir),
+            "a retired node should be unknown"
         );
     }
 
     #[test]
-    fn nobody_is_let_go_who_did_not_ask_and_nobody_succeeds_itself() {
+    fn repair_requires_report_and_distinct_successor() {
         let mut catalog = catalog();
-        assert_eq!(catalog.apply(Change::GrantRepair { node: 2 }), Decision::Refused(Refusal::NoRepair(2)));
+        assert_eq!(catalog.apply(Change::GrantRepair { node: 2 }), Decision::Refused(CatalogRejection::NoRepair(2)));
         catalog.apply(Change::ReportDamage { incarnation: 2 });
         catalog.apply(Change::GrantRepair { node: 2 });
         for incarnation in [2, 77] {
-            let succeeded = catalog.apply(Change::Succeed { damaged: 2, incarnation });
-            assert_eq!(succeeded, Decision::Refused(Refusal::UnknownFolder));
+            let decision = catalog.apply(Change::RecordSuccessor { damaged: 2, incarnation });
+            assert_eq!(decision, Decision::Refused(CatalogRejection::UnknownDataDir));
         }
     }
 
     /// Two shards, on nodes 1, 2, 3 and on nodes 2, 3, 4.
-    fn placed() -> Catalog {
+    fn catalog_with_shards() -> Catalog {
         let mut catalog = catalog();
         catalog.apply(Change::PlaceShards(ShardMap { replicas: vec![vec![1, 2, 3], vec![2, 3, 4]] }));
         catalog
     }
 
     #[test]
-    fn nobody_is_let_go_without_whom_a_shard_has_no_majority_of_whole_replicas() {
-        let mut catalog = placed();
+    fn repair_requires_intact_quorum() {
+        let mut catalog = catalog_with_shards();
         for incarnation in [1, 2, 4] {
             catalog.apply(Change::ReportDamage { incarnation });
         }
         for (node, shard) in [(1, 0), (2, 0), (4, 1)] {
-            let granted = catalog.apply(Change::GrantRepair { node });
-            assert_eq!(granted, Decision::Refused(Refusal::Needed(node, ShardId(shard))));
-            assert_eq!((catalog.duty(node), catalog.moves.repairs[&node]), (Duty::Serving, Repair::Waiting));
+            let decision = catalog.apply(Change::GrantRepair { node });
+            assert_eq!(decision, Decision::Refused(CatalogRejection::NeededForQuorum(node, ShardId(shard))));
+            assert_eq!(
+                (catalog.node_mode(node), catalog.moves.repairs[&node]),
+                (NodeMode::Serving, RepairState::Waiting)
+            );
         }
     }
 
     #[test]
-    fn nobody_is_let_go_while_replicas_move() {
-        let mut catalog = placed();
-        let purpose = Purpose { why: "test".into(), throttle: 0, made_ms: 1 };
+    fn repair_is_rejected_during_rebalance() {
+        let mut catalog = catalog_with_shards();
+        let purpose = PlanInfo { reason: "test".into(), throttle: 0, made_ms: 1 };
         let step = Move { shard: ShardId(0), to: 4, from: 3 };
         catalog.apply(Change::AdoptPlan { id: RequestId(1), purpose, moves: vec![step] });
         catalog.apply(Change::ReportDamage { incarnation: 1 });
-        assert_eq!(catalog.apply(Change::GrantRepair { node: 1 }), Decision::Refused(Refusal::PlanUnderWay));
+        assert_eq!(catalog.apply(Change::GrantRepair { node: 1 }), Decision::Refused(CatalogRejection::PlanUnderWay));
         catalog.apply(Change::FinishMove { plan: RequestId(1), step, now_ms: 2 });
-        assert!(done(&catalog.apply(Change::GrantRepair { node: 1 })));
+        assert!(is_accepted(&catalog.apply(Change::GrantRepair { node: 1 })));
     }
 
     #[test]
-    fn who_gave_its_data_up_never_serves_again_under_its_id() {
-        let mut catalog = placed();
+    fn node_cannot_serve_after_repair_is_granted() {
+        let mut catalog = catalog_with_shards();
         catalog.apply(Change::ReportDamage { incarnation: 1 });
-        assert!(done(&catalog.apply(Change::SetDuty { node: 1, duty: Duty::Draining })), "it still holds its data");
-        assert!(done(&catalog.apply(Change::SetDuty { node: 1, duty: Duty::Serving })));
+        assert!(
+            is_accepted(&catalog.apply(Change::SetNodeMode { node: 1, mode: NodeMode::Draining })),
+            "the node still has its data"
+        );
+        assert!(is_accepted(&catalog.apply(Change::SetNodeMode { node: 1, mode: NodeMode::Serving })));
         catalog.apply(Change::GrantRepair { node: 1 });
-        for duty in [Duty::Serving, Duty::Draining] {
-            let set = catalog.apply(Change::SetDuty { node: 1, duty });
-            assert_eq!(set, Decision::Refused(Refusal::GaveUp(1)));
+        for mode in [NodeMode::Serving, NodeMode::Draining] {
+            let decision = catalog.apply(Change::SetNodeMode { node: 1, mode });
+            assert_eq!(decision, Decision::Refused(CatalogRejection::DataDiscarded(1)));
         }
-        assert!(done(&catalog.apply(Change::SetDuty { node: 1, duty: Duty::Lost })), "as it is");
-        assert_eq!(catalog.duty(1), Duty::Lost);
+        assert!(
+            is_accepted(&catalog.apply(Change::SetNodeMode { node: 1, mode: NodeMode::Lost })),
+            "setting the current mode is a no-op"
+        );
+        assert_eq!(catalog.node_mode(1), NodeMode::Lost);
     }
 }

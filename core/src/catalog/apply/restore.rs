@@ -1,15 +1,17 @@
-//! Restores: begun in an empty cluster, filled part by part, and made to count in one step.
+//! Applies a restore from a backup: it starts in an empty cluster, is staged in parts, and takes effect atomically. A
+//! *predecessor* is a cluster that this one replaces.
 
 use std::sync::Arc;
 
 use crate::catalog::{
-    Catalog, Change, Clue, Decision, MAX_REGISTRIES, MAX_TENANTS, NextIds, Refusal, RestorePart, Restored, Restoring,
+    Catalog, CatalogRejection, Change, Decision, MAX_REGISTRIES, MAX_TENANTS, NextIds, PendingRestore, PredecessorClue,
+    RestorePart, RestoreRecord,
 };
 use crate::ids::RequestId;
 use crate::registry::{Registry, SyncState};
 use crate::release::TENANT_ISOLATION;
 use crate::rule::MAX_RULES;
-use crate::tenant::{DEFAULT_TENANT_ID, Terms};
+use crate::tenant::{DEFAULT_TENANT_ID, ListTerms};
 
 impl Catalog {
     /// Whether opt-outs may be missing, so that no number is CLEAR: a restore is awaited, or is not confirmed.
@@ -17,26 +19,27 @@ impl Catalog {
         self.awaits_restore() || self.restored.as_ref().is_some_and(|restored| restored.unconfirmed)
     }
 
-    /// Whether the data of a predecessor has been neither restored nor given up.
+    /// Whether a predecessor's data has been neither restored nor abandoned.
     pub fn awaits_restore(&self) -> bool {
         !self.predecessors.awaited.is_empty()
     }
 
     /// Whether the cluster rejects the changes that would prevent the restore that it awaits.
     pub fn is_kept_empty(&self) -> bool {
-        self.awaits_restore() && self.not_empty().is_none()
+        self.awaits_restore() && self.non_empty_reason().is_none()
     }
 
     /// Whether this ID is the cluster's own, or that of a known predecessor.
     pub fn knows_cluster(&self, cluster: u128) -> bool {
-        self.founding.as_ref().is_some_and(|founding| founding.cluster == cluster)
+        self.bootstrap.as_ref().is_some_and(|config| config.cluster == cluster)
             || self.restored.as_ref().is_some_and(|restored| restored.cluster == cluster)
             || self.predecessors.awaited.contains_key(&cluster)
             || self.predecessors.replaced.contains(&cluster)
     }
 
-    /// The last restore, if it is unconfirmed and the catalog is as it left it. A more complete restore may then replace it.
-    pub fn replaceable_restore(&self) -> Option<&Restored> {
+    /// The last restore, if it is unconfirmed and the catalog has not changed since. A more complete restore may then
+    /// replace it.
+    pub fn replaceable_restore(&self) -> Option<&RestoreRecord> {
         self.restored.as_ref().filter(|restored| {
             restored.unconfirmed
                 && restored.next.version == self.next.version
@@ -44,19 +47,19 @@ impl Catalog {
         })
     }
 
-    pub(super) fn await_restore(&mut self, cluster: u128, clue: Clue) -> Result<Decision, Refusal> {
+    pub(super) fn await_restore(&mut self, cluster: u128, clue: PredecessorClue) -> Result<Decision, CatalogRejection> {
         self.check_level(TENANT_ISOLATION)?;
         if !self.knows_cluster(cluster) {
             self.predecessors.awaited.insert(cluster, clue);
-            self.bump_view();
+            self.bump_view_revision();
         }
         self.done()
     }
 
-    pub(super) fn start_fresh(&mut self) -> Result<Decision, Refusal> {
+    pub(super) fn start_fresh(&mut self) -> Result<Decision, CatalogRejection> {
         if self.awaits_restore() {
             self.replace_awaited();
-            self.bump_view();
+            self.bump_view_revision();
         }
         self.done()
     }
@@ -66,15 +69,16 @@ impl Catalog {
         self.predecessors.replaced.extend(awaited.into_keys());
     }
 
-    /// Whether a change may be made while the catalog is restored: nodes come and go, and what judges waits.
+    /// Whether a change is allowed now. During a restore, membership and maintenance changes are allowed, but changes
+    /// to lists, tenants and rules are not.
     pub(super) fn may_change(&self, change: &Change) -> bool {
-        let while_restoring = matches!(
+        let allowed_during_restore = matches!(
             change,
-            Change::Found(_)
+            Change::Bootstrap(_)
                 | Change::RegisterNode { .. }
                 | Change::Announce { .. }
                 | Change::PlaceShards(_)
-                | Change::SetDuty { .. }
+                | Change::SetNodeMode { .. }
                 | Change::RetireNode { .. }
                 | Change::AdoptPlan { .. }
                 | Change::FinishMove { .. }
@@ -82,7 +86,7 @@ impl Catalog {
                 | Change::CancelPlan { .. }
                 | Change::ReportDamage { .. }
                 | Change::GrantRepair { .. }
-                | Change::Succeed { .. }
+                | Change::RecordSuccessor { .. }
                 | Change::BeginRestore { .. }
                 | Change::RestorePart { .. }
                 | Change::FinishRestore(_)
@@ -95,43 +99,45 @@ impl Catalog {
                 | Change::CloseAudit
                 | Change::Archived { .. }
         );
-        self.restoring.is_none() || while_restoring
+        self.restoring.is_none() || allowed_during_restore
     }
 
-    /// Why nothing can be restored here, if something was made here already.
-    pub fn not_empty(&self) -> Option<&'static str> {
-        let own = |terms: &Terms| *terms == Terms::everything();
-        let fresh = self.tenants.len() == 1 && self.tenants.values().all(|t| t.edition == 1 && own(&t.terms));
+    /// The reason that the cluster is not empty and so cannot accept a restore, or `None` if it is empty.
+    pub fn non_empty_reason(&self) -> Option<&'static str> {
+        let is_default = |terms: &ListTerms| *terms == ListTerms::everything();
+        let only_default_tenant =
+            self.tenants.len() == 1 && self.tenants.values().all(|t| t.edition == 1 && is_default(&t.terms));
         match () {
             () if self.next.version > 0 => Some("lists were loaded into it"),
-            () if !self.registries.values().all(as_founded) => Some("registries were changed or added"),
-            () if !fresh => Some("tenants were changed or added"),
+            () if !self.registries.values().all(is_pristine) => Some("registries were changed or added"),
+            () if !only_default_tenant => Some("tenants were changed or added"),
             () if !self.rules.is_empty() => Some("it has rules"),
             () => None,
         }
     }
 
-    pub(super) fn begin_restore(&mut self, backup: RequestId) -> Result<Decision, Refusal> {
+    pub(super) fn begin_restore(&mut self, backup: RequestId) -> Result<Decision, CatalogRejection> {
         match &self.restoring {
             Some(restoring) if restoring.backup == backup => return self.done(),
-            Some(_) => return Err(Refusal::Restoring),
+            Some(_) => return Err(CatalogRejection::Restoring),
             None if self.restored.as_ref().is_some_and(|restored| restored.backup == backup) => return self.done(),
             None => {}
         }
-        if let Some(why) = self.not_empty().filter(|_| self.replaceable_restore().is_none()) {
-            return Err(Refusal::NotEmpty(why.into()));
+        if let Some(reason) = self.non_empty_reason().filter(|_| self.replaceable_restore().is_none()) {
+            return Err(CatalogRejection::NotEmpty(reason.into()));
         }
-        // Those that the founding made hold nothing, and shall take nothing until the backup's are there.
+        // The registries created at bootstrap are empty. Remove them so that nothing is written until the backup's
+        // registries are in place.
         self.registries.clear();
-        self.restoring = Some(Box::new(Restoring::new(backup)));
-        self.bump_view();
+        self.restoring = Some(Box::new(PendingRestore::new(backup)));
+        self.bump_view_revision();
         self.done()
     }
 
-    /// The last one of its name counts: a restore that is begun again brings the same ones again.
-    pub(super) fn restore_part(&mut self, backup: RequestId, part: RestorePart) -> Result<Decision, Refusal> {
+    /// Stages one part. It overwrites a part with the same ID, because a retried restore sends the same parts again.
+    pub(super) fn restore_part(&mut self, backup: RequestId, part: RestorePart) -> Result<Decision, CatalogRejection> {
         let restoring = self.restoring.as_mut().filter(|restoring| restoring.backup == backup);
-        let restoring = restoring.ok_or(Refusal::NoRestore)?;
+        let restoring = restoring.ok_or(CatalogRejection::NoRestore)?;
         let (changed, count, max) = match part {
             RestorePart::Tenant(tenant) => {
                 let id = tenant.id;
@@ -141,8 +147,11 @@ impl Catalog {
             }
             RestorePart::Registry(registry) => {
                 let id = registry.id;
-                if !stands_alone(&registry) {
-                    return Err(Refusal::BadRestore(format!("registry {} has inconsistent versions", registry.name)));
+                if !is_self_contained(&registry) {
+                    return Err(CatalogRejection::BadRestore(format!(
+                        "registry {} has inconsistent versions",
+                        registry.name
+                    )));
                 }
                 let changed = restoring.registries.get(&id) != Some(&*registry);
                 restoring.registries.insert(id, *registry);
@@ -156,41 +165,41 @@ impl Catalog {
             }
         };
         if count > max {
-            return Err(Refusal::BadRestore("it exceeds the limit on registries, tenants or rules".into()));
+            return Err(CatalogRejection::BadRestore("it exceeds the limit on registries, tenants or rules".into()));
         }
         if changed {
-            self.bump();
+            self.bump_revision();
         }
         self.done()
     }
 
-    /// From here on it is what judges.
-    pub(super) fn finish_restore(&mut self, restored: Restored) -> Result<Decision, Refusal> {
-        if self.restored.as_ref().is_some_and(|known| known.backup == restored.backup) {
+    /// Activates the staged content, so that checks use it from now on.
+    pub(super) fn finish_restore(&mut self, restored: RestoreRecord) -> Result<Decision, CatalogRejection> {
+        if self.restored.as_ref().is_some_and(|existing| existing.backup == restored.backup) {
             return self.done();
         }
         if restored.details.is_some() {
             self.check_level(TENANT_ISOLATION)?;
         }
         let restoring = self.restoring.as_ref().filter(|restoring| restoring.backup == restored.backup);
-        let restoring = restoring.ok_or(Refusal::NoRestore)?;
+        let restoring = restoring.ok_or(CatalogRejection::NoRestore)?;
         let next = restored.next;
-        let given = restoring.registries.values().all(|registry| {
+        let ids_allocated = restoring.registries.values().all(|registry| {
             registry.id.0 <= next.registry && registry.versions.keys().all(|version| version.0 <= next.version)
         }) && restoring.tenants.keys().all(|tenant| tenant.0 <= next.tenant);
-        if !given || !restoring.tenants.contains_key(&DEFAULT_TENANT_ID) {
-            return Err(Refusal::BadRestore("its IDs are inconsistent".into()));
+        if !ids_allocated || !restoring.tenants.contains_key(&DEFAULT_TENANT_ID) {
+            return Err(CatalogRejection::BadRestore("its IDs are inconsistent".into()));
         }
         let Some(restoring) = self.restoring.take() else {
-            return Err(Refusal::NoRestore);
+            return Err(CatalogRejection::NoRestore);
         };
-        let Restoring { backup: _, tenants, registries, rules } = *restoring;
+        let PendingRestore { backup: _, tenants, registries, rules } = *restoring;
         (self.tenants, self.registries, self.rules) = (tenants, registries, rules);
         self.next = NextIds { node: self.next.node, ..next };
         // The new cluster's clock may have been wrong from its start.
         self.clock = Default::default();
         self.replace_awaited();
-        let view = self.bump_view();
+        let view = self.bump_view_revision();
         if let Some(details) = &restored.details {
             self.predecessors.replaced.extend(details.replaced.iter().copied().chain([restored.cluster]));
             self.predecessors.restored_view = view;
@@ -199,18 +208,18 @@ impl Catalog {
         self.done()
     }
 
-    /// What came after the backup is there too.
-    pub(super) fn confirm_restore(&mut self) -> Result<Decision, Refusal> {
-        let restored = self.restored.as_mut().ok_or(Refusal::NotRestored)?;
+    /// Records that the opt-outs received after the backup are present too.
+    pub(super) fn confirm_restore(&mut self) -> Result<Decision, CatalogRejection> {
+        let restored = self.restored.as_mut().ok_or(CatalogRejection::NotRestored)?;
         if std::mem::take(&mut restored.unconfirmed) {
-            self.bump_view();
+            self.bump_view_revision();
         }
         self.done()
     }
 }
 
 impl Change {
-    /// Whether it makes an empty cluster one that accepts no restore.
+    /// Whether applying this change to an empty cluster would make it ineligible for a restore.
     pub fn prevents_restore(&self) -> bool {
         matches!(
             self,
@@ -232,20 +241,20 @@ impl Change {
     }
 }
 
-/// Whether a registry is one that the founding made, and nobody has touched it since.
-fn as_founded(registry: &Registry) -> bool {
+/// Whether a registry was created at bootstrap and has not been modified.
+fn is_pristine(registry: &Registry) -> bool {
     let untouched = registry.versions.is_empty() && registry.sync == SyncState::default() && !registry.retired;
     registry.created_ms == 0 && registry.edition == 1 && untouched
 }
 
-/// Whether a registry needs no version but its active one, which is complete.
-fn stands_alone(registry: &Registry) -> bool {
+/// Whether a registry depends on no version except its active one, which must be complete.
+fn is_self_contained(registry: &Registry) -> bool {
     let is_active = registry.versions.values().all(|version| {
         Some(version.id) == registry.active && version.ancestry.is_empty() && version.content().is_some()
     });
     is_active
         && registry.versions.len() == usize::from(registry.active.is_some())
         && registry.previous.is_none()
-        && registry.summoned.is_none()
+        && registry.preloading.is_none()
         && registry.sync.claim.is_none()
 }

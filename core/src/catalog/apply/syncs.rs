@@ -1,55 +1,56 @@
-//! Syncs: claimed by one router at a time, ended, scheduled.
+//! Claims, finishes and schedules syncs, which fetch a registry's list from its source. A time-limited claim ensures
+//! that only one router syncs a registry at a time.
 
-use crate::catalog::{Catalog, Decision, Refusal};
+use crate::catalog::{Catalog, CatalogRejection, Decision};
 use crate::feed;
 use crate::ids::RegistryId;
 use crate::registry::{Claim, ExpiryNotice, Registry, SyncRecord};
 use crate::release::TENANT_ISOLATION;
-use crate::suppression::MAX_TEXT;
+use crate::suppression::MAX_TEXT_BYTES;
 
 impl Catalog {
-    pub(super) fn note_expiry(&mut self, id: RegistryId, notice: ExpiryNotice) -> Result<Decision, Refusal> {
+    pub(super) fn note_expiry(&mut self, id: RegistryId, notice: ExpiryNotice) -> Result<Decision, CatalogRejection> {
         self.check_level(TENANT_ISOLATION)?;
         let revision = self.revision + 1;
-        let registry = self.registries.get_mut(&id).ok_or(Refusal::UnknownRegistry)?;
-        if registry.active == Some(notice.version) && !notice.repeats(registry.sync.expiry.as_ref()) {
+        let registry = self.registries.get_mut(&id).ok_or(CatalogRejection::UnknownRegistry)?;
+        if registry.active == Some(notice.version) && !notice.is_duplicate_of(registry.sync.expiry.as_ref()) {
             registry.sync.expiry = Some(ExpiryNotice { revision, ..notice });
-            self.bump();
+            self.bump_revision();
         }
         self.done()
     }
 
-    /// Claims, or renews. A claim that stands is another router's until its time is over.
-    pub(super) fn claim_sync(&mut self, registry: RegistryId, claim: Claim) -> Result<Decision, Refusal> {
-        let registry = self.syncable(registry)?;
-        if claim.until_ms <= claim.since_ms || claim.router.len() > MAX_TEXT {
-            return Err(Refusal::BadClaim);
+    /// Acquires or renews a claim. Fails if another sync has an unexpired claim.
+    pub(super) fn claim_sync(&mut self, registry: RegistryId, claim: Claim) -> Result<Decision, CatalogRejection> {
+        let registry = self.syncable_registry(registry)?;
+        if claim.until_ms <= claim.since_ms || claim.router.len() > MAX_TEXT_BYTES {
+            return Err(CatalogRejection::BadClaim);
         }
         match &registry.sync.claim {
-            Some(known) if *known == claim => return self.done(),
-            Some(known) if known.sync != claim.sync && claim.since_ms < known.until_ms => {
-                return Err(Refusal::Syncing(known.router.clone()));
+            Some(existing) if *existing == claim => return self.done(),
+            Some(existing) if existing.sync != claim.sync && claim.since_ms < existing.until_ms => {
+                return Err(CatalogRejection::Syncing(existing.router.clone()));
             }
             _ if registry.sync.history.iter().any(|record| record.sync == claim.sync) => {
-                return Err(Refusal::SyncEnded);
+                return Err(CatalogRejection::SyncEnded);
             }
             _ => {}
         }
         registry.sync.claim = Some(claim);
-        self.bump();
+        self.bump_revision();
         self.done()
     }
 
-    /// Records what came of a sync, or of a load that was none, and lets go of its claim.
+    /// Records the outcome of a sync or a manual import, and releases its claim.
     pub(super) fn end_sync(
         &mut self,
         registry: RegistryId,
         record: SyncRecord,
         next_ms: Option<u64>,
-    ) -> Result<Decision, Refusal> {
+    ) -> Result<Decision, CatalogRejection> {
         let revision = (self.level >= feed::LEVEL).then_some(self.revision + 1);
-        let registry = self.registries.get_mut(&registry).ok_or(Refusal::UnknownRegistry)?;
-        if registry.sync.history.iter().any(|known| known.sync == record.sync) {
+        let registry = self.registries.get_mut(&registry).ok_or(CatalogRejection::UnknownRegistry)?;
+        if registry.sync.history.iter().any(|existing| existing.sync == record.sync) {
             return self.done();
         }
         if registry.sync.claim.as_ref().is_some_and(|claim| claim.sync == record.sync) {
@@ -58,27 +59,27 @@ impl Catalog {
         if next_ms.is_some() {
             registry.sync.next_ms = next_ms;
         }
-        registry.sync.remember(record);
+        registry.sync.record(record);
         registry.sync.revisions.extend(revision);
         if registry.sync.revisions.len() > registry.sync.history.len() {
             registry.sync.revisions.pop_front();
         }
-        self.bump();
+        self.bump_revision();
         self.done()
     }
 
-    /// Says when it is due next.
-    pub(super) fn schedule_sync(&mut self, registry: RegistryId, next_ms: u64) -> Result<Decision, Refusal> {
-        let registry = self.syncable(registry)?;
+    /// Sets the time of the registry's next sync.
+    pub(super) fn schedule_sync(&mut self, registry: RegistryId, next_ms: u64) -> Result<Decision, CatalogRejection> {
+        let registry = self.syncable_registry(registry)?;
         if registry.sync.next_ms != Some(next_ms) {
             registry.sync.next_ms = Some(next_ms);
-            self.bump();
+            self.bump_revision();
         }
         self.done()
     }
 
-    fn syncable(&mut self, registry: RegistryId) -> Result<&mut Registry, Refusal> {
-        let registry = self.registries.get_mut(&registry).ok_or(Refusal::UnknownRegistry)?;
-        if registry.retired { Err(Refusal::Retired) } else { Ok(registry) }
+    fn syncable_registry(&mut self, registry: RegistryId) -> Result<&mut Registry, CatalogRejection> {
+        let registry = self.registries.get_mut(&registry).ok_or(CatalogRejection::UnknownRegistry)?;
+        if registry.retired { Err(CatalogRejection::Retired) } else { Ok(registry) }
     }
 }

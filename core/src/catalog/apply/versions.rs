@@ -1,39 +1,51 @@
-//! Versions: begun, sealed, made active, given up, forgotten.
+//! The lifecycle of a list version: started, sealed (complete on all shards), activated, discarded, and finally removed
+//! from the catalog.
 
 use std::collections::BTreeSet;
 
-use crate::catalog::{Catalog, Decision, Refusal};
+use crate::catalog::{Catalog, CatalogRejection, Decision};
 use crate::ids::{RegistryId, VersionId};
-use crate::registry::{Content, Registry, Version, VersionState, end_where_covered};
+use crate::registry::{Content, Registry, Version, VersionState, prune_waivers};
 
-/// Versions that a registry may have in the making at once.
-const MAX_STAGING: usize = 8;
+/// The maximum number of unsealed versions per registry.
+const MAX_STAGING_VERSIONS: usize = 8;
 
 impl Catalog {
-    pub(super) fn begin_version(&mut self, id: RegistryId, load: u128, now_ms: u64) -> Result<Decision, Refusal> {
+    pub(super) fn begin_version(
+        &mut self,
+        id: RegistryId,
+        import_id: u128,
+        now_ms: u64,
+    ) -> Result<Decision, CatalogRejection> {
         let revision = self.revision;
-        let registry = self.bulk(id)?;
+        let registry = self.versioned_registry(id)?;
         if registry.retired {
-            return Err(Refusal::Retired);
+            return Err(CatalogRejection::Retired);
         }
-        if let Some(known) = registry.versions.values().find(|v| v.load == load) {
-            return Ok(Decision::Version { id: known.id, parent: known.parent(), revision });
+        if let Some(existing) = registry.versions.values().find(|v| v.load == import_id) {
+            return Ok(Decision::Version { id: existing.id, parent: existing.parent(), revision });
         }
         let staging = registry.versions.values().filter(|v| v.state == VersionState::Staging).count();
-        if staging >= MAX_STAGING {
-            return Err(Refusal::Full("unfinished versions of this registry".into()));
+        if staging >= MAX_STAGING_VERSIONS {
+            return Err(CatalogRejection::Full("unfinished versions of this registry".into()));
         }
         let parent = registry.active;
-        let ancestry = parent.and_then(|active| registry.versions.get(&active)).map_or_else(Vec::new, Version::line);
+        let ancestry = parent.and_then(|active| registry.versions.get(&active)).map_or_else(Vec::new, Version::lineage);
         self.next.version += 1;
         let version = VersionId(self.next.version);
-        let begun =
-            Version { id: version, ancestry, state: VersionState::Staging, load, begun_ms: now_ms, activated_ms: 0 };
-        let registry = self.bulk(id)?;
-        registry.versions.insert(version, begun);
-        // Loads that were held and never activated must not pile up.
+        let new_version = Version {
+            id: version,
+            ancestry,
+            state: VersionState::Staging,
+            load: import_id,
+            begun_ms: now_ms,
+            activated_ms: 0,
+        };
+        let registry = self.versioned_registry(id)?;
+        registry.versions.insert(version, new_version);
+        // Keep imports that were held for review and never activated from accumulating.
         discard_old(registry);
-        let revision = self.bump();
+        let revision = self.bump_revision();
         Ok(Decision::Version { id: version, parent, revision })
     }
 
@@ -42,19 +54,19 @@ impl Catalog {
         registry: RegistryId,
         version: VersionId,
         content: Content,
-    ) -> Result<Decision, Refusal> {
-        let registry = self.bulk(registry)?;
-        let known = registry.versions.get_mut(&version).ok_or(Refusal::UnknownVersion)?;
-        match &known.state {
-            VersionState::Discarded => return Err(Refusal::IsDiscarded),
+    ) -> Result<Decision, CatalogRejection> {
+        let registry = self.versioned_registry(registry)?;
+        let existing = registry.versions.get_mut(&version).ok_or(CatalogRejection::UnknownVersion)?;
+        match &existing.state {
+            VersionState::Discarded => return Err(CatalogRejection::IsDiscarded),
             VersionState::Sealed(sealed) if *sealed == content => return self.done(),
-            VersionState::Sealed(_) => return Err(Refusal::IsSealed),
+            VersionState::Sealed(_) => return Err(CatalogRejection::IsSealed),
             VersionState::Staging => {}
         }
-        known.state = VersionState::Sealed(content);
-        // It may become active in a moment: nodes must not let go of it before they know.
-        registry.summoned = Some(version);
-        self.bump();
+        existing.state = VersionState::Sealed(content);
+        // The version may be activated soon, so nodes must keep it in memory until they learn the outcome.
+        registry.preloading = Some(version);
+        self.bump_revision();
         self.done()
     }
 
@@ -64,113 +76,117 @@ impl Catalog {
         version: VersionId,
         from: Option<VersionId>,
         now_ms: u64,
-    ) -> Result<Decision, Refusal> {
-        let registry = self.bulk(registry)?;
+    ) -> Result<Decision, CatalogRejection> {
+        let registry = self.versioned_registry(registry)?;
         if registry.active == Some(version) {
             return self.done();
         }
-        let known = registry.versions.get_mut(&version).ok_or(Refusal::UnknownVersion)?;
-        match known.state {
-            VersionState::Discarded => return Err(Refusal::IsDiscarded),
-            VersionState::Staging => return Err(Refusal::NotSealed),
-            // Compare and set: what the caller replaces must still be what answers checks.
-            VersionState::Sealed(_) if registry.active != from => return Err(Refusal::Superseded),
+        let existing = registry.versions.get_mut(&version).ok_or(CatalogRejection::UnknownVersion)?;
+        match existing.state {
+            VersionState::Discarded => return Err(CatalogRejection::IsDiscarded),
+            VersionState::Staging => return Err(CatalogRejection::NotSealed),
+            // Compare-and-set: the version that the proposer wants to replace must still be active.
+            VersionState::Sealed(_) if registry.active != from => return Err(CatalogRejection::Superseded),
             VersionState::Sealed(_) => {}
         }
-        known.activated_ms = now_ms;
-        end_waivers(registry, version);
+        existing.activated_ms = now_ms;
+        remove_covered_waivers(registry, version);
         registry.previous = registry.active;
         registry.active = Some(version);
-        registry.summoned = None;
+        registry.preloading = None;
         discard_old(registry);
-        self.bump_view();
+        self.bump_view_revision();
         self.done()
     }
 
-    pub(super) fn summon(&mut self, registry: RegistryId, version: Option<VersionId>) -> Result<Decision, Refusal> {
-        let registry = self.bulk(registry)?;
+    pub(super) fn preload(
+        &mut self,
+        registry: RegistryId,
+        version: Option<VersionId>,
+    ) -> Result<Decision, CatalogRejection> {
+        let registry = self.versioned_registry(registry)?;
         if let Some(version) = version {
-            match registry.versions.get(&version).ok_or(Refusal::UnknownVersion)?.state {
-                VersionState::Discarded => return Err(Refusal::IsDiscarded),
-                VersionState::Staging => return Err(Refusal::NotSealed),
+            match registry.versions.get(&version).ok_or(CatalogRejection::UnknownVersion)?.state {
+                VersionState::Discarded => return Err(CatalogRejection::IsDiscarded),
+                VersionState::Staging => return Err(CatalogRejection::NotSealed),
                 VersionState::Sealed(_) => {}
             }
         }
-        if registry.summoned != version {
-            registry.summoned = version;
-            self.bump();
+        if registry.preloading != version {
+            registry.preloading = version;
+            self.bump_revision();
         }
         self.done()
     }
 
-    pub(super) fn discard(&mut self, registry: RegistryId, version: VersionId) -> Result<Decision, Refusal> {
-        let registry = self.bulk(registry)?;
+    pub(super) fn discard(&mut self, registry: RegistryId, version: VersionId) -> Result<Decision, CatalogRejection> {
+        let registry = self.versioned_registry(registry)?;
         if registry.active == Some(version) || registry.previous == Some(version) {
-            return Err(Refusal::IsActive);
+            return Err(CatalogRejection::IsActive);
         }
-        let needed = registry
+        let is_parent = registry
             .versions
             .values()
             .any(|other| other.state == VersionState::Staging && other.parent() == Some(version));
-        if needed {
-            return Err(Refusal::IsParent);
+        if is_parent {
+            return Err(CatalogRejection::IsParent);
         }
-        let known = registry.versions.get(&version).ok_or(Refusal::UnknownVersion)?;
-        if known.state != VersionState::Discarded {
-            registry.give_up(version);
-            if registry.summoned == Some(version) {
-                registry.summoned = None;
+        let existing = registry.versions.get(&version).ok_or(CatalogRejection::UnknownVersion)?;
+        if existing.state != VersionState::Discarded {
+            registry.discard_version(version);
+            if registry.preloading == Some(version) {
+                registry.preloading = None;
             }
-            self.bump();
+            self.bump_revision();
         }
         self.done()
     }
 
-    /// The shards have deleted what they can of discarded versions: those go, and of the ancestry
-    /// of the others only those stay of which some shard still holds a block.
-    pub(super) fn forget(
+    /// Removes discarded `versions` after the shards have pruned them. A removed version stays in the ancestry of other
+    /// versions only if it is in `still_stored`, meaning that a shard still has one of its blocks.
+    pub(super) fn remove_discarded(
         &mut self,
         registry: RegistryId,
         versions: &BTreeSet<VersionId>,
-        holding: &BTreeSet<VersionId>,
-    ) -> Result<Decision, Refusal> {
-        let registry = self.bulk(registry)?;
-        let gone: BTreeSet<VersionId> = versions
+        still_stored: &BTreeSet<VersionId>,
+    ) -> Result<Decision, CatalogRejection> {
+        let registry = self.versioned_registry(registry)?;
+        let removed: BTreeSet<VersionId> = versions
             .iter()
             .copied()
             .filter(|id| registry.versions.get(id).is_some_and(|v| v.state == VersionState::Discarded))
             .collect();
-        if gone.is_empty() {
+        if removed.is_empty() {
             return self.done();
         }
-        registry.versions.retain(|id, _| !gone.contains(id));
-        let known: BTreeSet<VersionId> = registry.versions.keys().copied().collect();
+        registry.versions.retain(|id, _| !removed.contains(id));
+        let remaining: BTreeSet<VersionId> = registry.versions.keys().copied().collect();
         for version in registry.versions.values_mut() {
-            version.ancestry.retain(|id| known.contains(id) || holding.contains(id) || !versions.contains(id));
+            version.ancestry.retain(|id| remaining.contains(id) || still_stored.contains(id) || !versions.contains(id));
         }
-        self.bump();
+        self.bump_revision();
         self.done()
     }
 
-    fn bulk(&mut self, registry: RegistryId) -> Result<&mut Registry, Refusal> {
-        let registry = self.registries.get_mut(&registry).ok_or(Refusal::UnknownRegistry)?;
-        if registry.kind.is_live() { Err(Refusal::LiveRegistry(registry.kind)) } else { Ok(registry) }
+    fn versioned_registry(&mut self, registry: RegistryId) -> Result<&mut Registry, CatalogRejection> {
+        let registry = self.registries.get_mut(&registry).ok_or(CatalogRejection::UnknownRegistry)?;
+        if registry.kind.is_internal() { Err(CatalogRejection::LiveRegistry(registry.kind)) } else { Ok(registry) }
     }
 }
 
-/// Gives up the sealed versions that are older than those that are to be kept.
+/// Discards the sealed versions that exceed the registry's retention.
 fn discard_old(registry: &mut Registry) {
-    for id in registry.outdated() {
-        registry.give_up(id);
+    for id in registry.obsolete_versions() {
+        registry.discard_version(id);
     }
 }
 
-/// Ends what was waived where the version that becomes active covers it again.
-fn end_waivers(registry: &mut Registry, version: VersionId) {
-    let of = |id: VersionId| Some(&registry.versions.get(&id)?.content()?.coverage);
-    let (before, now) = (registry.active.and_then(of), of(version));
-    if now.is_some_and(|now| end_where_covered(&mut registry.settings.waivers, before, now)) {
-        // Settings that were made from those of before must not bring them back.
+/// Removes the coverage waivers of areas that the newly active version covers again.
+fn remove_covered_waivers(registry: &mut Registry, version: VersionId) {
+    let coverage_of = |id: VersionId| Some(&registry.versions.get(&id)?.content()?.coverage);
+    let (before, after) = (registry.active.and_then(coverage_of), coverage_of(version));
+    if after.is_some_and(|after| prune_waivers(&mut registry.settings.waivers, before, after)) {
+        // Bump the resource version, so that an update based on stale settings cannot restore the waivers.
         registry.edition += 1;
     }
 }

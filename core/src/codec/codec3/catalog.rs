@@ -1,4 +1,13 @@
-//! The catalog and its changes, as codec 3 wrote them.
+//! The catalog and its changes in the layout of release 0.1 (codec 3, bincode). Do not reorder or rename fields or
+//! variants: they are decoded by position and converted by name. The current types in [`crate::catalog`] document them.
+//!
+//! Some stored names use older terms:
+//!
+//! - `Found`, `founding`: cluster bootstrap.
+//! - `duty`: a node's mode. `Succeed`: a corrupt node rejoins under a new ID.
+//! - `Summon`, `summoned`: preloading a list version into memory. `load`: an import's ID.
+//! - `holds`: a tenant's list subscriptions. `reading`: list parsing options.
+//! - `edition`: a resource version. `why`: a reason. `left`: remaining.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -6,14 +15,14 @@ use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
 use crate::area::Area;
-use crate::codec::Stored;
+use crate::codec::StoredType;
 use crate::ids::{NodeId, RegistryId, RequestId, ShardId, TenantId, VersionId};
 
-impl Stored for crate::catalog::Catalog {
+impl StoredType for crate::catalog::Catalog {
     type Codec3 = Catalog;
 }
 
-impl Stored for crate::catalog::Change {
+impl StoredType for crate::catalog::Change {
     type Codec3 = Change;
 }
 
@@ -21,21 +30,21 @@ impl Stored for crate::catalog::Change {
 pub struct Catalog {
     revision: u64,
     view_revision: u64,
-    founding: Option<Founding>,
+    founding: Option<BootstrapConfig>,
     nodes: BTreeMap<NodeId, Node>,
     shard_map: ShardMap,
-    moves: Moves,
+    moves: RebalanceState,
     registries: BTreeMap<RegistryId, Registry>,
     tenants: BTreeMap<TenantId, Tenant>,
     rules: BTreeMap<RequestId, Rule>,
     next: NextIds,
-    restoring: Option<Box<Restoring>>,
-    restored: Option<Restored>,
+    restoring: Option<Box<PendingRestore>>,
+    restored: Option<RestoreRecord>,
     recoveries: Recoveries,
 }
 
 #[derive(Deserialize, Serialize)]
-pub struct Founding {
+pub struct BootstrapConfig {
     cluster: u128,
     log_key: [u8; 32],
     shards: u32,
@@ -71,18 +80,18 @@ pub struct NextIds {
 }
 
 #[derive(Deserialize, Serialize)]
-pub struct Moves {
+pub struct RebalanceState {
     plan: Option<Plan>,
     past: Vec<PastPlan>,
     moved: BTreeSet<ShardId>,
-    duties: BTreeMap<NodeId, Duty>,
-    repairs: BTreeMap<NodeId, Repair>,
+    duties: BTreeMap<NodeId, NodeMode>,
+    repairs: BTreeMap<NodeId, RepairState>,
 }
 
 #[derive(Deserialize, Serialize)]
 pub struct Plan {
     id: RequestId,
-    purpose: Purpose,
+    purpose: PlanInfo,
     since: u64,
     left: Vec<Move>,
     done: u32,
@@ -93,7 +102,7 @@ pub struct Plan {
 #[derive(Deserialize, Serialize)]
 pub struct PastPlan {
     id: RequestId,
-    purpose: Purpose,
+    purpose: PlanInfo,
     done: u32,
     dropped: u32,
     ended_ms: u64,
@@ -107,21 +116,21 @@ pub struct Move {
 }
 
 #[derive(Deserialize, Serialize)]
-pub struct Purpose {
+pub struct PlanInfo {
     why: String,
     throttle: u64,
     made_ms: u64,
 }
 
 #[derive(Deserialize, Serialize)]
-pub enum Duty {
+pub enum NodeMode {
     Serving,
     Draining,
     Lost,
 }
 
 #[derive(Deserialize, Serialize)]
-pub enum Repair {
+pub enum RepairState {
     Waiting,
     Granted,
     Succeeded(NodeId),
@@ -161,8 +170,8 @@ pub struct Settings {
     max_age_days: u16,
     keep_versions: u8,
     guard: Guard,
-    exemption_months: Months,
-    reading: Reading,
+    exemption_months: RelationshipMonths,
+    reading: ParseOptions,
     fetch: Option<Fetch>,
     schedule: Option<Schedule>,
     rate_limit: u16,
@@ -175,13 +184,13 @@ pub struct Guard {
 }
 
 #[derive(Deserialize, Serialize)]
-pub struct Months {
+pub struct RelationshipMonths {
     purchase: u8,
     inquiry: u8,
 }
 
 #[derive(Deserialize, Serialize)]
-pub struct Reading {
+pub struct ParseOptions {
     format: Option<Format>,
     mapping: String,
     csv_column: String,
@@ -318,18 +327,18 @@ pub enum Outcome {
 pub struct Tenant {
     id: TenantId,
     name: String,
-    terms: Terms,
+    terms: ListTerms,
     edition: u64,
 }
 
 #[derive(Deserialize, Serialize)]
-pub struct Terms {
-    holds: Holds,
-    requires: Requires,
+pub struct ListTerms {
+    holds: Subscriptions,
+    requires: RequiredCoverage,
 }
 
 #[derive(Deserialize, Serialize)]
-pub enum Holds {
+pub enum Subscriptions {
     Everything,
     These(BTreeMap<RegistryId, AreaSet>),
 }
@@ -341,7 +350,7 @@ pub enum AreaSet {
 }
 
 #[derive(Deserialize, Serialize)]
-pub struct Requires {
+pub struct RequiredCoverage {
     federal: bool,
     registries: BTreeMap<RegistryId, AreaSet>,
 }
@@ -365,7 +374,7 @@ pub enum Pattern {
 }
 
 #[derive(Deserialize, Serialize)]
-pub struct Restoring {
+pub struct PendingRestore {
     backup: RequestId,
     tenants: BTreeMap<TenantId, Tenant>,
     registries: BTreeMap<RegistryId, Registry>,
@@ -380,7 +389,7 @@ pub enum RestorePart {
 }
 
 #[derive(Deserialize, Serialize)]
-pub struct Restored {
+pub struct RestoreRecord {
     backup: RequestId,
     cluster: u128,
     revision: u64,
@@ -427,12 +436,12 @@ pub struct Position {
 
 #[derive(Deserialize, Serialize)]
 pub enum Change {
-    Found(Founding),
+    Found(BootstrapConfig),
     RegisterNode { incarnation: u128, addresses: NodeAddresses, zone: String },
     PlaceShards(ShardMap),
-    SetDuty { node: NodeId, duty: Duty },
+    SetDuty { node: NodeId, duty: NodeMode },
     RetireNode { node: NodeId },
-    AdoptPlan { id: RequestId, purpose: Purpose, moves: Vec<Move> },
+    AdoptPlan { id: RequestId, purpose: PlanInfo, moves: Vec<Move> },
     FinishMove { plan: RequestId, step: Move, now_ms: u64 },
     DropMove { plan: RequestId, step: Move, now_ms: u64 },
     CancelPlan { id: RequestId },
@@ -448,8 +457,8 @@ pub enum Change {
     Summon { registry: RegistryId, version: Option<VersionId> },
     Discard { registry: RegistryId, version: VersionId },
     Forget { registry: RegistryId, versions: BTreeSet<VersionId>, holding: BTreeSet<VersionId> },
-    CreateTenant { name: String, terms: Terms },
-    UpdateTenant { tenant: TenantId, edition: u64, terms: Terms },
+    CreateTenant { name: String, terms: ListTerms },
+    UpdateTenant { tenant: TenantId, edition: u64, terms: ListTerms },
     AddRule(Rule),
     RemoveRule { rule: RequestId },
     ClaimSync { registry: RegistryId, claim: Claim },
@@ -457,7 +466,7 @@ pub enum Change {
     ScheduleSync { registry: RegistryId, next_ms: u64 },
     BeginRestore { backup: RequestId },
     RestorePart { backup: RequestId, part: RestorePart },
-    FinishRestore(Restored),
+    FinishRestore(RestoreRecord),
     Read,
     Recover { id: RequestId, why: String, lost: BTreeSet<NodeId>, shards: Vec<Survivor>, now_ms: u64 },
     Announce { node: NodeId, incarnation: u128, addresses: NodeAddresses, zone: String },

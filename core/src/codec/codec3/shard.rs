@@ -1,4 +1,8 @@
-//! A shard's commands and records, as codec 3 wrote them.
+//! Shard commands and records in the layout of release 0.1 (codec 3, bincode). Do not reorder or rename fields or
+//! variants: they are decoded by position and converted by name. The current types in [`crate::command`] document them.
+//!
+//! In these stored names, a *suppression* is an opt-out, `Release` removes one, and `ground` is an exemption's legal
+//! basis.
 
 use std::collections::BTreeMap;
 
@@ -7,30 +11,30 @@ use prost::Message;
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::block::{Block, BlockId};
-use crate::codec::Stored;
+use crate::codec::StoredType;
 use crate::command;
-use crate::exemption::Ground;
+use crate::exemption::Basis;
 use crate::ids::{RegistryId, RequestId, TenantId, VersionId};
 use crate::number::PhoneNumber;
 use crate::suppression::{Origin, Scope};
 
-impl Stored for crate::command::ShardCommand {
+impl StoredType for crate::command::ShardCommand {
     type Codec3 = ShardCommand;
 }
 
-impl Stored for crate::suppression::Suppression {
+impl StoredType for crate::suppression::Suppression {
     type Codec3 = Suppression;
 }
 
-impl Stored for crate::suppression::Removal {
+impl StoredType for crate::suppression::Removal {
     type Codec3 = Removal;
 }
 
-impl Stored for crate::exemption::Exemption {
+impl StoredType for crate::exemption::Exemption {
     type Codec3 = Exemption;
 }
 
-impl Stored for crate::counts::Counts {
+impl StoredType for crate::counts::Counts {
     type Codec3 = Counts;
 }
 
@@ -39,7 +43,7 @@ pub enum ShardCommand {
     Suppress(Addition),
     SuppressMany {
         request: RequestId,
-        #[serde(serialize_with = "as_today")]
+        #[serde(serialize_with = "serialize_as_current")]
         additions: Vec<Addition>,
     },
     Release {
@@ -82,13 +86,13 @@ pub enum ShardCommand {
         registry: RegistryId,
         version: VersionId,
         ancestry: Vec<VersionId>,
-        run: Run,
+        run: BlockRun,
     },
     Amend {
         registry: RegistryId,
         version: VersionId,
         ancestry: Vec<VersionId>,
-        edits: Vec<Edit>,
+        edits: Vec<BlockEdit>,
     },
     Seal {
         registry: RegistryId,
@@ -120,24 +124,24 @@ pub struct Addition {
     suppression: Suppression,
 }
 
-fn as_today<S: Serializer>(additions: &[Addition], serializer: S) -> Result<S::Ok, S::Error> {
-    let today = |Addition { number, registry, suppression }| command::Addition {
+fn serialize_as_current<S: Serializer>(additions: &[Addition], serializer: S) -> Result<S::Ok, S::Error> {
+    let to_current = |Addition { number, registry, suppression }| command::Addition {
         number,
         registry,
         suppression: suppression.into(),
     };
-    command::alike::serialize(&additions.iter().cloned().map(today).collect::<Vec<_>>(), serializer)
+    command::grouped_additions::serialize(&additions.iter().cloned().map(to_current).collect::<Vec<_>>(), serializer)
 }
 
 #[derive(Deserialize, Serialize)]
-pub struct Run {
+pub struct BlockRun {
     first: BlockId,
     last: BlockId,
     blocks: Vec<(BlockId, Block)>,
 }
 
 #[derive(Deserialize, Serialize)]
-pub struct Edit {
+pub struct BlockEdit {
     block: BlockId,
     add: Block,
     drop: Block,
@@ -181,7 +185,7 @@ pub struct Removal {
 pub struct Exemption {
     id: RequestId,
     tenant: TenantId,
-    ground: Ground,
+    ground: Basis,
     since: Date,
     expires_ms: Option<u64>,
     proof: String,
@@ -206,7 +210,7 @@ pub struct Counts {
     suppressions_removed: u64,
 }
 
-/// The texts of a suppression as they are kept since: `SuppressionDetails` of `dnc/internal/v1/details.proto`.
+/// The current encoding of a suppression's text fields: `SuppressionDetails` in `dnc/internal/v1/details.proto`.
 #[derive(prost::Message)]
 pub struct SuppressionDetails {
     #[prost(string, tag = "1")]
@@ -223,7 +227,7 @@ pub struct SuppressionDetails {
     metadata: BTreeMap<String, String>,
 }
 
-/// The texts of an exemption as they are kept since: `ExemptionDetails` of the same file.
+/// The current encoding of an exemption's text fields: `ExemptionDetails` in `dnc/internal/v1/details.proto`.
 #[derive(prost::Message)]
 pub struct ExemptionDetails {
     #[prost(string, tag = "1")]
@@ -237,32 +241,32 @@ pub struct ExemptionDetails {
 }
 
 impl From<Suppression> for crate::suppression::Suppression {
-    fn from(then: Suppression) -> Self {
-        let Suppression { reason, source, added_by, consumer_name, notes, metadata, .. } = then;
+    fn from(legacy: Suppression) -> Self {
+        let Suppression { reason, source, added_by, consumer_name, notes, metadata, .. } = legacy;
         Self {
-            id: then.id,
-            tenant: then.tenant,
-            scope: then.scope,
-            origin: then.origin,
-            added_ms: then.added_ms,
+            id: legacy.id,
+            tenant: legacy.tenant,
+            scope: legacy.scope,
+            origin: legacy.origin,
+            added_ms: legacy.added_ms,
             requested_ms: None,
-            expires_ms: then.expires_ms,
-            verified_ms: then.verified_ms,
+            expires_ms: legacy.expires_ms,
+            verified_ms: legacy.verified_ms,
             details: SuppressionDetails { reason, source, added_by, consumer_name, notes, metadata }.encode_to_vec(),
         }
     }
 }
 
 impl From<Exemption> for crate::exemption::Exemption {
-    fn from(then: Exemption) -> Self {
-        let Exemption { proof, proof_sha256, notes, granted_by, .. } = then;
+    fn from(legacy: Exemption) -> Self {
+        let Exemption { proof, proof_sha256, notes, granted_by, .. } = legacy;
         Self {
-            id: then.id,
-            tenant: then.tenant,
-            ground: then.ground,
-            since: then.since,
-            expires_ms: then.expires_ms,
-            granted_ms: then.granted_ms,
+            id: legacy.id,
+            tenant: legacy.tenant,
+            basis: legacy.ground,
+            since: legacy.since,
+            expires_ms: legacy.expires_ms,
+            granted_ms: legacy.granted_ms,
             details: ExemptionDetails { proof, proof_sha256, notes, granted_by }.encode_to_vec(),
         }
     }

@@ -1,4 +1,4 @@
-//! Counters of days.
+//! Applies increments to the daily counters of tenants.
 
 use dnc_consensus::Transition;
 use dnc_core::codec;
@@ -6,30 +6,30 @@ use dnc_core::counts::Counts;
 use dnc_core::ids::{RequestId, TenantId};
 use jiff::civil::Date;
 
-use super::{Done, repeated};
-use crate::shard::requests::{Answered, Kind, Outcome, Subject};
+use super::{ApplyResult, previous_outcome};
+use crate::shard::requests::{AppliedRequest, Fingerprint, Outcome, RequestKind};
 use crate::shard::{Shard, keys, limits, records};
 
 impl Shard {
-    pub(super) fn count(
+    pub(super) fn add_counts(
         &self,
         request: RequestId,
         tenant: TenantId,
         day: Date,
-        more: &Counts,
+        increments: &Counts,
         tx: &mut Transition<'_>,
-    ) -> Done {
-        // What was counted is what the request is about: with other counters it is another request.
-        let subject = Subject::of(Kind::Count, &(tenant, day, more));
-        if let Some(outcome) = repeated(self.requests.lock().look(request, subject))? {
+    ) -> ApplyResult {
+        // The fingerprint includes the increments, so the same ID with other values is a different request.
+        let fingerprint = Fingerprint::new(RequestKind::Count, &(tenant, day, increments));
+        if let Some(outcome) = previous_outcome(self.requests.lock().status(request, fingerprint))? {
             return Ok(outcome.reply(request));
         }
         let key = keys::counts(day, tenant);
         let mut counts: Counts = records::read(tx.state(), &key)?.unwrap_or_default();
-        limits::counts(&counts, more)?;
-        counts.add(more);
+        limits::check_increments(&counts, increments)?;
+        counts.add(increments);
         tx.put(&key, &codec::encode(&counts));
-        self.remember(Answered { request, subject, outcome: Outcome::Counted }, tx);
+        self.record_request(AppliedRequest { request, subject: fingerprint, outcome: Outcome::Counted }, tx);
         tx.commit()?;
         Ok(Outcome::Counted.reply(request))
     }

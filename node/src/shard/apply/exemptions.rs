@@ -1,29 +1,29 @@
-//! Exemptions: granted and revoked.
+//! Applies grants and revocations of exemptions for a single number.
 
 use std::collections::BTreeSet;
 
 use dnc_consensus::Transition;
 use dnc_core::codec;
-use dnc_core::command::{ShardRefusal, ShardReply};
+use dnc_core::command::{ShardRejection, ShardReply};
 use dnc_core::exemption::Exemption;
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::Removal;
 
-use super::exemptions_many::{is_superseded, refuse_withdrawn};
-use super::opt_outs::{bar, begin_settled, refuse_ended};
-use super::suppressions::{Room, take_one};
-use super::{Done, Rules, Stop};
-use crate::shard::draft::Draft;
-use crate::shard::keys::{self, ExemptionName};
-use crate::shard::limits::{self, MAX_ENTRIES};
-use crate::shard::loaded::Loaded;
-use crate::shard::records::{EntryState, Kept, fate_of_exemption, read, source_of};
-use crate::shard::requests::{Answered, Kind, Outcome, Subject};
+use super::exemptions_many::{is_superseded, reject_withdrawn};
+use super::opt_outs::{mark_reconciled_if_empty, record_empty_revocation, reject_predating};
+use super::suppressions::{EntryQuota, try_increment};
+use super::{ApplyError, ApplyResult, ApplyRules};
+use crate::shard::entry_writer::EntryWriter;
+use crate::shard::keys::{self, ExemptionKey};
+use crate::shard::limits::{self, MAX_TENANT_ENTRIES};
+use crate::shard::loaded::LoadedState;
+use crate::shard::records::{EntryState, StoredExemption, exemption_source, exemption_state, read};
+use crate::shard::requests::{AppliedRequest, Fingerprint, Outcome, RequestKind};
 use crate::shard::{Shard, ShardError, scan};
 
-/// Whose exemptions, of which number.
-type Owned = (PhoneNumber, TenantId);
+/// Selects one tenant's exemptions for one number.
+type NumberAndTenant = (PhoneNumber, TenantId);
 
 impl Shard {
     pub(super) fn grant(
@@ -31,128 +31,142 @@ impl Shard {
         number: PhoneNumber,
         exemption: Exemption,
         force: bool,
-        rules: Rules,
+        rules: ApplyRules,
         tx: &mut Transition<'_>,
-    ) -> Done {
-        self.refuse_foreign(number)?;
-        limits::exemption(&exemption)?;
+    ) -> ApplyResult {
+        self.require_owned(number)?;
+        limits::check_exemption(&exemption)?;
         let (request, tenant) = (exemption.id, exemption.tenant);
-        let name = ExemptionName { number, tenant, id: request };
-        let subject = Subject::of(Kind::Grant, &(number, tenant));
-        let (key, _) = self.recall(tenant, request, subject, rules)?;
+        let entry_key = ExemptionKey { number, tenant, id: request };
+        let fingerprint = Fingerprint::new(RequestKind::Grant, &(number, tenant));
+        let (dedup_id, _) = self.find_request(tenant, request, fingerprint, rules)?;
         let loaded = self.loaded()?;
-        match fate_of_exemption(&loaded, name)? {
-            EntryState::Stands => return Ok(ShardReply::Granted { id: request }),
-            EntryState::Removed => return Err(ShardRefusal::Ended.into()),
+        match exemption_state(&loaded, entry_key)? {
+            EntryState::Active => return Ok(ShardReply::Granted { id: request }),
+            EntryState::Removed => return Err(ShardRejection::EntryRemoved.into()),
             EntryState::Unknown => {}
         }
-        if rules >= Rules::Level4 && !force {
-            let known = all_of(&loaded, (number, tenant))?;
-            refuse_ended(&loaded, number, &exemption, &known)?;
-            if rules >= Rules::Level5 {
-                refuse_withdrawn(&exemption, &known)?;
+        if rules >= ApplyRules::Level4 && !force {
+            let existing = all_exemptions(&loaded, (number, tenant))?;
+            reject_predating(&loaded, number, &exemption, &existing)?;
+            if rules >= ApplyRules::Level5 {
+                reject_withdrawn(&exemption, &existing)?;
             }
         }
-        take_one(&mut loaded.exemptions(number, tenant).len(), MAX_ENTRIES)?;
-        Room::default().take_standing(&loaded, number)?;
-        let mut draft = self.draft(tx);
-        if rules >= Rules::Level4 {
-            begin_settled(&mut draft)?;
+        try_increment(&mut loaded.exemptions(number, tenant).len(), MAX_TENANT_ENTRIES)?;
+        EntryQuota::default().reserve_entry(&loaded, number)?;
+        let mut writer = self.writer(tx);
+        if rules >= ApplyRules::Level4 {
+            mark_reconciled_if_empty(&mut writer)?;
         }
-        draft.grant(name, exemption);
-        let answered = Answered { request: key, subject, outcome: Outcome::Granted };
-        self.remember(answered, draft.tx());
-        self.commit(draft)?;
-        Ok(answered.outcome.reply(request))
+        writer.grant(entry_key, exemption);
+        let applied = AppliedRequest { request: dedup_id, subject: fingerprint, outcome: Outcome::Granted };
+        self.record_request(applied, writer.tx());
+        self.commit(writer)?;
+        Ok(applied.outcome.reply(request))
     }
 
     pub(super) fn revoke(
         &self,
         request: RequestId,
-        owned: Owned,
-        named: &[RequestId],
+        target: NumberAndTenant,
+        ids: &[RequestId],
         removal: &Removal,
-        rules: Rules,
+        rules: ApplyRules,
         tx: &mut Transition<'_>,
-    ) -> Done {
-        self.refuse_foreign(owned.0)?;
-        limits::removal(removal)?;
-        let subject = Subject::of(Kind::Revoke, &owned);
-        let (key, before) = self.recall(owned.1, request, subject, rules)?;
-        if let Some(outcome) = before {
+    ) -> ApplyResult {
+        self.require_owned(target.0)?;
+        limits::check_removal(removal)?;
+        let fingerprint = Fingerprint::new(RequestKind::Revoke, &target);
+        let (dedup_id, previous) = self.find_request(target.1, request, fingerprint, rules)?;
+        if let Some(outcome) = previous {
             return Ok(outcome.reply(request));
         }
         let loaded = self.loaded()?;
-        let mut draft = self.draft(tx);
-        let outcome =
-            Outcome::Revoked(end(&loaded, owned, &named.iter().copied().collect(), removal, rules, &mut draft)?);
-        self.remember(Answered { request: key, subject, outcome }, draft.tx());
-        self.commit(draft)?;
+        let mut writer = self.writer(tx);
+        let outcome = Outcome::Revoked(end_exemptions(
+            &loaded,
+            target,
+            &ids.iter().copied().collect(),
+            removal,
+            rules,
+            &mut writer,
+        )?);
+        self.record_request(AppliedRequest { request: dedup_id, subject: fingerprint, outcome }, writer.tx());
+        self.commit(writer)?;
         Ok(outcome.reply(request))
     }
 }
 
-/// Ends the exemptions of a number that are named, or all if none is; how many. Since somebody read their ids, a file
-/// may have brought later ones in their place, and those end too.
-pub(super) fn end(
-    loaded: &Loaded,
-    owned: Owned,
-    named: &BTreeSet<RequestId>,
+/// Ends the exemptions in `ids`, or all of the number's if it is empty, and returns how many ended. An imported file
+/// may have replaced them since the client read the IDs, so their replacements end too.
+pub(super) fn end_exemptions(
+    loaded: &LoadedState,
+    target: NumberAndTenant,
+    ids: &BTreeSet<RequestId>,
     removal: &Removal,
-    rules: Rules,
-    draft: &mut Draft<'_, '_>,
-) -> Result<u64, Stop> {
-    let known = all_of(loaded, owned)?;
-    let is_of_all = named.is_empty() && rules >= Rules::Level4;
-    // A person means the file's word on the number, also where a file left it out, or it ran out, and came again since.
-    let by_hand = rules >= Rules::Level4 && removal.request.is_some();
+    rules: ApplyRules,
+    writer: &mut EntryWriter<'_, '_>,
+) -> Result<u64, ApplyError> {
+    let existing = all_exemptions(loaded, target)?;
+    let revoke_all = ids.is_empty() && rules >= ApplyRules::Level4;
+    // A manual revocation covers the source file's current exemption for the number, even if the specified one was
+    // withdrawn or expired and has since been granted again.
+    let is_manual = rules >= ApplyRules::Level4 && removal.request.is_some();
     let mut superseded = BTreeSet::new();
-    for (exemption, before) in &known {
-        let Some(before) = before.as_ref().filter(|_| named.contains(&exemption.id)) else { continue };
-        let source = source_of(exemption)?;
-        if is_superseded(before) || (by_hand && before.request.is_none() && !source.is_empty()) {
-            superseded.insert((exemption.ground, source));
+    for (exemption, earlier_removal) in &existing {
+        let Some(earlier_removal) = earlier_removal.as_ref().filter(|_| ids.contains(&exemption.id)) else { continue };
+        let source = exemption_source(exemption)?;
+        if is_superseded(earlier_removal) || (is_manual && earlier_removal.request.is_none() && !source.is_empty()) {
+            superseded.insert((exemption.basis, source));
         }
     }
     let mut ended = 0;
-    for (exemption, _) in known.iter().filter(|(_, removal)| removal.is_none()) {
-        let is_meant = is_of_all
-            || named.contains(&exemption.id)
-            || (!superseded.is_empty() && superseded.contains(&(exemption.ground, source_of(exemption)?)));
-        if is_meant {
-            let name = ExemptionName { number: owned.0, tenant: owned.1, id: exemption.id };
-            draft.end(name, exemption.clone(), removal.clone());
+    for (exemption, _) in existing.iter().filter(|(_, removal)| removal.is_none()) {
+        let is_targeted = revoke_all
+            || ids.contains(&exemption.id)
+            || (!superseded.is_empty() && superseded.contains(&(exemption.basis, exemption_source(exemption)?)));
+        if is_targeted {
+            let entry_key = ExemptionKey { number: target.0, tenant: target.1, id: exemption.id };
+            writer.end_exemption(entry_key, exemption.clone(), removal.clone());
             ended += 1;
         }
     }
-    if ended == 0 && rules >= Rules::Level4 {
-        bar(loaded, owned, &known, removal, draft)?;
+    if ended == 0 && rules >= ApplyRules::Level4 {
+        record_empty_revocation(loaded, target, &existing, removal, writer)?;
     }
     Ok(ended)
 }
 
 /// All exemptions of a tenant for a number, ended ones included.
-pub(super) fn all_of(loaded: &Loaded, (number, tenant): Owned) -> Result<Vec<Kept>, ShardError> {
-    // Look-ups by name pass over the files that lack them; a walk begins in all files.
-    if !loaded.may_have_past(number) {
-        return Ok(standing(loaded, (number, tenant))?.into_iter().map(|(_, exemption)| (exemption, None)).collect());
+pub(super) fn all_exemptions(
+    loaded: &LoadedState,
+    (number, tenant): NumberAndTenant,
+) -> Result<Vec<StoredExemption>, ShardError> {
+    // Point lookups skip the SST files that lack the key, whereas a scan seeks in all of them.
+    if !loaded.may_have_ended_entries(number) {
+        return Ok(active_exemptions(loaded, (number, tenant))?
+            .into_iter()
+            .map(|(_, exemption)| (exemption, None))
+            .collect());
     }
     let mut all = Vec::new();
     scan(&loaded.state, &keys::exemptions(tenant, number), |_, value| {
-        all.push(codec::open(value)?);
+        all.push(codec::decode_stored(value)?);
         Ok(())
     })?;
     Ok(all)
 }
 
-/// The exemptions of a tenant that stand for a number: at most [`MAX_ENTRIES`].
-pub(super) fn standing(
-    loaded: &Loaded,
-    (number, tenant): Owned,
-) -> Result<Vec<(ExemptionName, Exemption)>, ShardError> {
-    let whole = |name: ExemptionName| {
-        let (exemption, _): Kept = read(&loaded.state, &name.whole())?.ok_or(ShardError::Index)?;
-        Ok((name, exemption))
+/// A tenant's active exemptions for a number: at most [`MAX_TENANT_ENTRIES`].
+pub(super) fn active_exemptions(
+    loaded: &LoadedState,
+    (number, tenant): NumberAndTenant,
+) -> Result<Vec<(ExemptionKey, Exemption)>, ShardError> {
+    let load = |entry_key: ExemptionKey| {
+        let (exemption, _): StoredExemption =
+            read(&loaded.state, &entry_key.record_key())?.ok_or(ShardError::Inconsistent)?;
+        Ok((entry_key, exemption))
     };
-    loaded.exemptions(number, tenant).into_iter().map(whole).collect()
+    loaded.exemptions(number, tenant).into_iter().map(load).collect()
 }

@@ -1,59 +1,61 @@
-//! Exemptions of many numbers in one command, each on its own: files that come again every night.
+//! Applies batches of exemption grants and revocations, typically from nightly files. Each grant succeeds or fails on
+//! its own.
 //!
-//! What a file says again changes nothing, so that a number does not fill up with the same purchase. Of one source and
-//! ground the latest day counts.
+//! Importing the same row again changes nothing, so a number does not fill up with copies of one purchase. For each
+//! source and basis (purchase, inquiry or consent), the latest date wins.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_consensus::Transition;
-use dnc_core::command::{MAX_BATCH, ShardRefusal, ShardReply};
+use dnc_core::command::{MAX_BATCH, ShardRejection, ShardReply};
 use dnc_core::exemption::{Exemption, SUPERSEDED};
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::Removal;
 
-use super::exemptions::{all_of, end};
-use super::opt_outs::{begin_settled, refuse_ended};
-use super::suppressions::Room;
-use super::{Done, Rules, Stop};
+use super::exemptions::{all_exemptions, end_exemptions};
+use super::opt_outs::{mark_reconciled_if_empty, reject_predating};
+use super::suppressions::EntryQuota;
+use super::{ApplyError, ApplyResult, ApplyRules};
 use crate::shard::Shard;
-use crate::shard::draft::Draft;
-use crate::shard::keys::ExemptionName;
-use crate::shard::limits::{self, MAX_ENTRIES};
-use crate::shard::loaded::Loaded;
-use crate::shard::records::{Kept, said_of_exemption, source_of};
+use crate::shard::entry_writer::EntryWriter;
+use crate::shard::keys::ExemptionKey;
+use crate::shard::limits::{self, MAX_TENANT_ENTRIES};
+use crate::shard::loaded::LoadedState;
+use crate::shard::records::{StoredExemption, exemption_details, exemption_source};
 
-/// Whether an exemption ended because a later one took its place.
+/// Whether an exemption ended because a later one replaced it.
 pub(super) fn is_superseded(removal: &Removal) -> bool {
     removal.request.is_none() && removal.reason == SUPERSEDED
 }
 
-/// Rejects an exemption that a file has withdrawn, unless it has a later date. Withdrawn consent stays so for every source.
-pub(super) fn refuse_withdrawn(new: &Exemption, known: &[Kept]) -> Result<(), ShardRefusal> {
-    let is_withdrawn = |(old, removal): &&Kept| {
+/// Rejects an exemption that a file has withdrawn, unless it has a later date. A withdrawal of consent applies to every
+/// source.
+pub(super) fn reject_withdrawn(new: &Exemption, existing: &[StoredExemption]) -> Result<(), ShardRejection> {
+    let is_withdrawn = |(old, removal): &&StoredExemption| {
         removal
             .as_ref()
             .is_some_and(|end| end.request.is_none() && !is_superseded(end) && !old.has_expired(end.removed_ms))
     };
-    let is_like = |old: &&Exemption| {
-        (old.ground.is_consent() && new.ground.is_consent())
-            || (old.ground == new.ground && old.source() == new.source())
+    let is_equivalent = |old: &&Exemption| {
+        (old.basis.is_consent() && new.basis.is_consent()) || (old.basis == new.basis && old.source() == new.source())
     };
-    let latest = known.iter().filter(is_withdrawn).map(|(old, _)| old).filter(is_like).map(|old| old.since).max();
-    latest.filter(|day| new.since <= *day).map_or(Ok(()), |day| Err(ShardRefusal::Withdrawn(day)))
+    let latest =
+        existing.iter().filter(is_withdrawn).map(|(old, _)| old).filter(is_equivalent).map(|old| old.since).max();
+    latest.filter(|day| new.since <= *day).map_or(Ok(()), |day| Err(ShardRejection::Withdrawn(day)))
 }
 
-/// The exemptions of the numbers of one command, as the command has changed them so far.
+/// The exemptions of a batch's numbers, including the batch's changes so far.
 #[derive(Default)]
-struct Known(BTreeMap<(PhoneNumber, TenantId), Vec<Kept>>);
+struct BatchState(BTreeMap<(PhoneNumber, TenantId), Vec<StoredExemption>>);
 
-/// What a new exemption comes to beside those that are known.
-enum Place {
-    /// This one says as much.
-    Taken(RequestId),
-    /// It stands from now on, instead of these.
-    Free(Vec<usize>),
+/// How a new exemption relates to the existing ones.
+enum GrantKind {
+    /// The active exemption with this ID is equivalent.
+    Duplicate(RequestId),
+    /// The exemption is new, and supersedes the existing ones at these indexes.
+    New(Vec<usize>),
 }
 
 impl Shard {
@@ -62,25 +64,25 @@ impl Shard {
         grants: Vec<(PhoneNumber, Exemption)>,
         keeps_withdrawals: bool,
         tx: &mut Transition<'_>,
-    ) -> Done {
-        check_count(grants.len())?;
+    ) -> ApplyResult {
+        check_batch_size(grants.len())?;
         for (number, exemption) in &grants {
-            self.refuse_foreign(*number)?;
-            limits::exemption(exemption)?;
+            self.require_owned(*number)?;
+            limits::check_exemption(exemption)?;
         }
         let loaded = self.loaded()?;
-        let (mut known, mut room) = (Known::default(), Room::default());
-        let mut draft = self.draft(tx);
-        begin_settled(&mut draft)?;
+        let (mut batch, mut quota) = (BatchState::default(), EntryQuota::default());
+        let mut writer = self.writer(tx);
+        mark_reconciled_if_empty(&mut writer)?;
         let mut outcomes = Vec::with_capacity(grants.len());
         for (number, exemption) in grants {
-            outcomes.push(match known.grant(number, exemption, keeps_withdrawals, &loaded, &mut room, &mut draft) {
+            outcomes.push(match batch.grant(number, exemption, keeps_withdrawals, &loaded, &mut quota, &mut writer) {
                 Ok(id) => Ok(id),
-                Err(Stop::Refused(why)) => Err(why),
-                Err(broken) => return Err(broken),
+                Err(ApplyError::Rejected(rejection)) => Err(rejection),
+                Err(fatal) => return Err(fatal),
             });
         }
-        self.commit(draft)?;
+        self.commit(writer)?;
         Ok(ShardReply::GrantedMany(outcomes))
     }
 
@@ -90,104 +92,104 @@ impl Shard {
         exemptions: &[(PhoneNumber, RequestId)],
         removal: &Removal,
         tx: &mut Transition<'_>,
-    ) -> Done {
-        check_count(exemptions.len())?;
-        limits::removal(removal)?;
+    ) -> ApplyResult {
+        check_batch_size(exemptions.len())?;
+        limits::check_removal(removal)?;
         for (number, _) in exemptions {
-            self.refuse_foreign(*number)?;
+            self.require_owned(*number)?;
         }
-        let mut named: BTreeMap<PhoneNumber, BTreeSet<RequestId>> = BTreeMap::new();
+        let mut ids_by_number: BTreeMap<PhoneNumber, BTreeSet<RequestId>> = BTreeMap::new();
         for (number, id) in exemptions {
-            named.entry(*number).or_default().insert(*id);
+            ids_by_number.entry(*number).or_default().insert(*id);
         }
         let loaded = self.loaded()?;
-        let mut draft = self.draft(tx);
+        let mut writer = self.writer(tx);
         let mut removed = 0;
-        for (number, ids) in named {
-            removed += end(&loaded, (number, tenant), &ids, removal, Rules::Level4, &mut draft)?;
+        for (number, ids) in ids_by_number {
+            removed += end_exemptions(&loaded, (number, tenant), &ids, removal, ApplyRules::Level4, &mut writer)?;
         }
-        self.commit(draft)?;
+        self.commit(writer)?;
         Ok(ShardReply::Revoked { removed })
     }
 }
 
-fn check_count(count: usize) -> Result<(), ShardRefusal> {
+fn check_batch_size(count: usize) -> Result<(), ShardRejection> {
     if (1..=MAX_BATCH).contains(&count) {
         return Ok(());
     }
-    Err(ShardRefusal::BadBatch(u32::try_from(MAX_BATCH).expect("a small constant")))
+    Err(ShardRejection::BadBatch(u32::try_from(MAX_BATCH).expect("a small constant")))
 }
 
-// === impl Known ===
+// === impl BatchState ===
 
-impl Known {
-    /// Grants an exemption, unless there is one for it or there must be none; the one that stands.
+impl BatchState {
+    /// Grants an exemption unless it is a duplicate or must be rejected. Returns the ID of the active exemption.
     fn grant(
         &mut self,
         number: PhoneNumber,
         exemption: Exemption,
         keeps_withdrawals: bool,
-        loaded: &Loaded,
-        room: &mut Room,
-        draft: &mut Draft<'_, '_>,
-    ) -> Result<RequestId, Stop> {
+        loaded: &LoadedState,
+        quota: &mut EntryQuota,
+        writer: &mut EntryWriter<'_, '_>,
+    ) -> Result<RequestId, ApplyError> {
         let (id, tenant) = (exemption.id, exemption.tenant);
-        let known = match self.0.entry((number, tenant)) {
-            Entry::Occupied(known) => known.into_mut(),
-            Entry::Vacant(new) => new.insert(all_of(loaded, (number, tenant))?),
+        let existing = match self.0.entry((number, tenant)) {
+            Entry::Occupied(existing) => existing.into_mut(),
+            Entry::Vacant(new) => new.insert(all_exemptions(loaded, (number, tenant))?),
         };
-        let superseded = match place(known, &exemption)? {
-            Place::Taken(id) => return Ok(id),
-            Place::Free(superseded) => superseded,
+        let superseded = match classify(existing, &exemption)? {
+            GrantKind::Duplicate(id) => return Ok(id),
+            GrantKind::New(superseded) => superseded,
         };
-        refuse_ended(loaded, number, &exemption, known)?;
+        reject_predating(loaded, number, &exemption, existing)?;
         if keeps_withdrawals {
-            refuse_withdrawn(&exemption, known)?;
+            reject_withdrawn(&exemption, existing)?;
         }
         if superseded.is_empty() {
-            if known.iter().filter(|(_, removal)| removal.is_none()).count() >= MAX_ENTRIES {
-                let limit = u32::try_from(MAX_ENTRIES).expect("a small constant");
-                return Err(ShardRefusal::TooManyEntries(limit).into());
+            if existing.iter().filter(|(_, removal)| removal.is_none()).count() >= MAX_TENANT_ENTRIES {
+                let limit = u32::try_from(MAX_TENANT_ENTRIES).expect("a small constant");
+                return Err(ShardRejection::TooManyEntries(limit).into());
             }
-            room.take_standing(loaded, number)?;
+            quota.reserve_entry(loaded, number)?;
         }
-        for at in superseded {
-            let (old, ended) = &mut known[at];
+        for index in superseded {
+            let (old, ended) = &mut existing[index];
             let removal = Removal {
                 request: None,
                 reason: SUPERSEDED.to_owned(),
-                removed_by: said_of_exemption(&exemption)?.granted_by,
+                removed_by: exemption_details(&exemption)?.granted_by,
                 removed_ms: exemption.granted_ms,
             };
-            draft.end(ExemptionName { number, tenant, id: old.id }, old.clone(), removal.clone());
+            writer.end_exemption(ExemptionKey { number, tenant, id: old.id }, old.clone(), removal.clone());
             *ended = Some(removal);
         }
-        draft.grant(ExemptionName { number, tenant, id }, exemption.clone());
-        known.push((exemption, None));
+        writer.grant(ExemptionKey { number, tenant, id }, exemption.clone());
+        existing.push((exemption, None));
         Ok(id)
     }
 }
 
-/// Where a new exemption belongs among those of its number, the ended ones included.
-fn place(known: &[Kept], new: &Exemption) -> Result<Place, Stop> {
-    let source = source_of(new)?;
-    let (mut later, mut superseded) = (None, Vec::new());
-    for (at, (old, _)) in known.iter().enumerate().filter(|(_, (_, removal))| removal.is_none()) {
-        // Other notes or proofs of the same purchase are none of another one.
-        let says = |one: &Exemption| (one.ground, one.since, one.expires_ms);
-        let is_of_source = source_of(old)? == source && old.brand() == new.brand();
-        if old.id == new.id || (is_of_source && says(old) == says(new)) {
-            return Ok(Place::Taken(old.id));
+/// Compares a new exemption with all existing ones for its number, including those that have ended.
+fn classify(existing: &[StoredExemption], new: &Exemption) -> Result<GrantKind, ApplyError> {
+    let source = exemption_source(new)?;
+    let (mut later_date, mut superseded) = (None, Vec::new());
+    for (index, (old, _)) in existing.iter().enumerate().filter(|(_, (_, removal))| removal.is_none()) {
+        // Different notes or proof do not make it a different purchase.
+        let terms = |exemption: &Exemption| (exemption.basis, exemption.since, exemption.expires_ms);
+        let is_same_source = exemption_source(old)? == source && old.brand() == new.brand();
+        if old.id == new.id || (is_same_source && terms(old) == terms(new)) {
+            return Ok(GrantKind::Duplicate(old.id));
         }
-        if is_of_source && old.ground == new.ground {
-            later = later.max(Some(old.since).filter(|since| *since > new.since));
-            superseded.push(at);
+        if is_same_source && old.basis == new.basis {
+            later_date = later_date.max(Some(old.since).filter(|since| *since > new.since));
+            superseded.push(index);
         }
     }
-    match later {
-        Some(day) => Err(ShardRefusal::Later(day).into()),
-        // A request that comes late, and was carried out.
-        None if known.iter().any(|(old, _)| old.id == new.id) => Err(ShardRefusal::Ended.into()),
-        None => Ok(Place::Free(superseded)),
+    match later_date {
+        Some(day) => Err(ShardRejection::NewerExemption(day).into()),
+        // A late retry of a request that was already applied.
+        None if existing.iter().any(|(old, _)| old.id == new.id) => Err(ShardRejection::EntryRemoved.into()),
+        None => Ok(GrantKind::New(superseded)),
     }
 }

@@ -1,15 +1,14 @@
-//! What each command does to the state. Deterministic: the same commands in the same order do the
-//! same on every replica; nothing here looks at a clock or at what only this replica knows.
+//! Applies committed commands to a shard's state. This must be deterministic across replicas, so it never reads a clock
+//! or replica-local data.
 //!
-//! A command that asks for what cannot be is refused, and then it changes nothing. An error is for
-//! what must not be, damage or a bug, and stops the replica.
+//! An invalid command is rejected and changes nothing. An error means corruption or a bug, and stops the replica.
 
-mod bulk;
 mod claims;
 mod counters;
 mod erase;
 mod exemptions;
 mod exemptions_many;
+mod lists;
 mod opt_outs;
 mod prune;
 mod restore;
@@ -20,71 +19,72 @@ mod sweep;
 use std::sync::atomic::Ordering;
 
 use dnc_consensus::{MachineError, Transition};
-use dnc_core::command::{MAX_RUN_BYTES, ShardCommand, ShardRefusal, ShardReply};
+use dnc_core::command::{MAX_RUN_BYTES, ShardCommand, ShardRejection, ShardReply};
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_meta_client::heavily;
+use dnc_meta_client::run_blocking;
 use dnc_planted::Bug;
 
-pub(super) use self::opt_outs::unsettled;
-use super::draft::Draft;
-use super::requests::{Answered, Outcome, Seen, Subject};
+pub(super) use self::opt_outs::first_unreconciled;
+use super::entry_writer::EntryWriter;
+use super::requests::{AppliedRequest, Fingerprint, Outcome, RequestStatus};
 use super::{Shard, ShardError, keys, records};
 use crate::background::in_background;
 
-// A block and its key are far below what the store takes for a pair, and so is whatever a run holds.
+// A block with its key is far below the store's size limit for a key-value pair, and so is a whole run (batch) of
+// blocks.
 const _: () = assert!(MAX_RUN_BYTES < dnc_consensus::COMMAND_BYTES_MAX);
 
-/// What a command comes to: a reply, or why it was refused.
-type Done = Result<ShardReply, Stop>;
+type ApplyResult = Result<ShardReply, ApplyError>;
 
-/// By whose rules a command is carried out: those of the release that wrote it. A replica that does so after an upgrade
-/// comes to the state of those that did it before.
+/// Selects the behavior of the release that wrote a command. A replica that applies the command after an upgrade must
+/// reach the same state as those that applied it before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Rules {
-    /// Release 0.1: opt-outs end no exemptions.
+pub enum ApplyRules {
+    /// Release 0.1: opt-outs do not end exemptions.
     Level0,
-    /// Release 0.2: request ids are shared by all tenants.
+    /// Release 0.2: request IDs are shared by all tenants.
     Level4,
     /// See [`ShardCommand::Level5`].
     Level5,
 }
 
-/// Why a command was not carried out.
-enum Stop {
-    /// It asks for what cannot be.
-    Refused(ShardRefusal),
-    /// Something is broken.
-    Broken(MachineError),
+/// Why a command was not applied.
+enum ApplyError {
+    /// The command is invalid.
+    Rejected(ShardRejection),
+    /// Corruption or a bug, which stops the replica.
+    Fatal(MachineError),
 }
 
 impl Shard {
-    /// Carries a committed command out.
+    /// Applies a committed command.
     pub(super) fn execute(
         &self,
         command: ShardCommand,
-        rules: Rules,
+        rules: ApplyRules,
         tx: &mut Transition<'_>,
     ) -> Result<ShardReply, MachineError> {
-        let rules = if matches!(command, ShardCommand::Level5(_)) { Rules::Level5 } else { rules };
-        let (by, command) = command.bare();
-        self.feeds_may_grow.fetch_or(by.is_some() || matches!(command, ShardCommand::Publish(_)), Ordering::Relaxed);
-        *self.attribution.lock() = (by, rules);
-        match self.try_to_execute(command, rules, tx) {
+        let rules = if matches!(command, ShardCommand::Level5(_)) { ApplyRules::Level5 } else { rules };
+        let (attribution, command) = command.into_parts();
+        self.feeds_may_grow
+            .fetch_or(attribution.is_some() || matches!(command, ShardCommand::Publish(_)), Ordering::Relaxed);
+        *self.attribution.lock() = (attribution, rules);
+        match self.dispatch(command, rules, tx) {
             Ok(reply) => Ok(reply),
-            Err(Stop::Refused(why)) => Ok(ShardReply::Refused(why)),
-            Err(Stop::Broken(error)) => Err(error),
+            Err(ApplyError::Rejected(rejection)) => Ok(ShardReply::Refused(rejection)),
+            Err(ApplyError::Fatal(error)) => Err(error),
         }
     }
 
-    fn try_to_execute(&self, command: ShardCommand, rules: Rules, tx: &mut Transition<'_>) -> Done {
+    fn dispatch(&self, command: ShardCommand, rules: ApplyRules, tx: &mut Transition<'_>) -> ApplyResult {
         match command {
             ShardCommand::Suppress(addition) => self.suppress(addition, rules, tx),
             ShardCommand::SuppressMany { request, additions } => {
                 in_background(|| self.suppress_many(request, additions, rules, tx))
             }
-            ShardCommand::Release { request, number, registry, tenant, entries, removal } => {
-                self.release(request, (number, registry, tenant), &entries, removal, rules, tx)
+            ShardCommand::Unsuppress { request, number, registry, tenant, entries, removal } => {
+                self.remove_suppressions(request, (number, registry, tenant), &entries, removal, rules, tx)
             }
             ShardCommand::Verify { request, number, registry, tenant, verified_ms } => {
                 self.verify(request, (number, registry, tenant), verified_ms, rules, tx)
@@ -94,126 +94,127 @@ impl Shard {
                 self.revoke(request, (number, tenant), &exemptions, &removal, rules, tx)
             }
             ShardCommand::GrantMany { grants, restore_withdrawn } => {
-                let keeps_withdrawals = rules >= Rules::Level5 && !restore_withdrawn;
+                let keeps_withdrawals = rules >= ApplyRules::Level5 && !restore_withdrawn;
                 in_background(|| self.grant_many(grants, keeps_withdrawals, tx))
             }
             ShardCommand::RevokeMany { tenant, exemptions, removal } => {
                 in_background(|| self.revoke_many(tenant, &exemptions, &removal, tx))
             }
-            ShardCommand::Sweep { now_ms, limit } => heavily(|| self.sweep(now_ms, limit, rules, tx)),
-            ShardCommand::Count { request, tenant, day, counts } => self.count(request, tenant, day, &counts, tx),
+            ShardCommand::Sweep { now_ms, limit } => run_blocking(|| self.sweep(now_ms, limit, rules, tx)),
+            ShardCommand::Count { request, tenant, day, counts } => self.add_counts(request, tenant, day, &counts, tx),
             ShardCommand::Stage { registry, version, ancestry, run } => {
-                heavily(|| self.stage((registry, version), ancestry, run, tx))
+                run_blocking(|| self.stage((registry, version), ancestry, run, tx))
             }
             ShardCommand::Amend { registry, version, ancestry, edits } => {
-                heavily(|| self.amend((registry, version), ancestry, edits, tx))
+                run_blocking(|| self.amend((registry, version), ancestry, edits, tx))
             }
             ShardCommand::Seal { registry, version, ancestry } => {
-                heavily(|| self.seal((registry, version), ancestry, tx))
+                run_blocking(|| self.seal((registry, version), ancestry, tx))
             }
-            ShardCommand::Drop { registry, version } => heavily(|| self.drop_version((registry, version), tx)),
+            ShardCommand::Drop { registry, version } => run_blocking(|| self.drop_version((registry, version), tx)),
             ShardCommand::Prune { registry, keep, from, limit } => {
-                heavily(|| self.prune(registry, &keep, from, limit, tx))
+                run_blocking(|| self.prune(registry, &keep, from, limit, tx))
             }
-            ShardCommand::Barrier { revision } => barrier(revision, tx),
+            ShardCommand::Barrier { revision } => apply_barrier(revision, tx),
             ShardCommand::Claim { request, content } => self.claim(request, content, tx),
             ShardCommand::Unclaim { request } => self.unclaim(request, tx),
-            ShardCommand::Restore { records } => heavily(|| self.restore(records, rules, tx)),
+            ShardCommand::Restore { records } => run_blocking(|| self.restore(records, rules, tx)),
             ShardCommand::Erase { number, tenant, dry_run } => self.erase(number, tenant, dry_run, tx),
             ShardCommand::Attributed { .. } | ShardCommand::Level5(_) => unreachable!("the command is bare"),
-            ShardCommand::Record { batch, room } => routers::record(batch, room, tx),
-            ShardCommand::Trim { through } => routers::trim(through, tx),
+            ShardCommand::Record { batch, capacity: max_bytes } => routers::append_audit_batch(batch, max_bytes, tx),
+            ShardCommand::Trim { through } => routers::trim_journal(through, tx),
             ShardCommand::SetCell(name, cell) => routers::set_cell(name, &cell, tx),
-            ShardCommand::Publish(entry) => routers::publish(&entry, self.shards, tx),
+            ShardCommand::Publish(entry) => routers::publish_violations(&entry, self.shard_count, tx),
         }
     }
 
-    fn refuse_foreign(&self, number: PhoneNumber) -> Result<(), ShardRefusal> {
-        if self.owns(number) { Ok(()) } else { Err(ShardRefusal::WrongShard) }
+    fn require_owned(&self, number: PhoneNumber) -> Result<(), ShardRejection> {
+        if self.owns(number) { Ok(()) } else { Err(ShardRejection::WrongShard) }
     }
 
-    /// Begins the changes of a command to suppressions and exemptions.
-    fn draft<'d, 't>(&self, tx: &'d mut Transition<'t>) -> Draft<'d, 't> {
-        Draft::new(tx, self.attribution.lock().clone(), self.shards)
+    /// Creates a writer for the current command's changes to suppressions and exemptions.
+    fn writer<'d, 't>(&self, tx: &'d mut Transition<'t>) -> EntryWriter<'d, 't> {
+        EntryWriter::new(tx, self.attribution.lock().clone(), self.shard_count)
     }
 
-    /// Makes the changes of a command to suppressions and exemptions visible.
-    fn commit(&self, draft: Draft<'_, '_>) -> Result<(), Stop> {
+    /// Commits the writer's changes and makes them visible.
+    fn commit(&self, writer: EntryWriter<'_, '_>) -> Result<(), ApplyError> {
         let loaded = self.loaded()?;
-        draft.commit(&loaded)?;
-        loaded.grow(self.id.0);
+        writer.commit(&loaded)?;
+        loaded.grow_filters(self.id.0);
         Ok(())
     }
 
-    /// The id under which a tenant's request is remembered, and its outcome if it was applied before.
-    fn recall(
+    /// Returns the deduplication ID of a tenant's request, and its outcome if it was already applied.
+    fn find_request(
         &self,
         tenant: TenantId,
         request: RequestId,
-        subject: Subject,
-        rules: Rules,
-    ) -> Result<(RequestId, Option<Outcome>), ShardRefusal> {
+        fingerprint: Fingerprint,
+        rules: ApplyRules,
+    ) -> Result<(RequestId, Option<Outcome>), ShardRejection> {
         let requests = self.requests.lock();
-        let shared = requests.look(request, subject);
-        // The first attempt may have been made before level 5. A subject includes its tenant, so a match is the tenant's own.
-        if rules < Rules::Level5 || matches!(shared, Seen::Before(_)) {
-            return Ok((request, repeated(shared)?));
+        let shared = requests.status(request, fingerprint);
+        // The first attempt may predate level 5. The fingerprint includes the tenant, so a match is this tenant's own
+        // request.
+        if rules < ApplyRules::Level5 || matches!(shared, RequestStatus::Applied(_)) {
+            return Ok((request, previous_outcome(shared)?));
         }
-        let own = request.within(&tenant.0.to_be_bytes());
-        Ok((own, repeated(requests.look(own, subject))?))
+        let tenant_scoped = request.namespaced(&tenant.0.to_be_bytes());
+        Ok((tenant_scoped, previous_outcome(requests.status(tenant_scoped, fingerprint))?))
     }
 
-    /// Remembers a request, in the same write as what it changes.
-    fn remember(&self, answered: Answered, tx: &mut Transition<'_>) {
+    /// Records a request for deduplication, atomically with its changes.
+    fn record_request(&self, applied: AppliedRequest, tx: &mut Transition<'_>) {
         let index = tx.at().index;
-        tx.put(&keys::request(index), &dnc_core::codec::encode(&answered));
-        if let Some(forgotten) = self.requests.lock().remember(index, answered) {
-            tx.delete(&keys::request(forgotten));
+        tx.put(&keys::request(index), &dnc_core::codec::encode(&applied));
+        if let Some(evicted) = self.requests.lock().insert(index, applied) {
+            tx.delete(&keys::request(evicted));
         }
     }
 }
 
-fn barrier(revision: u64, tx: &mut Transition<'_>) -> Done {
-    let known: u64 = records::read(tx.state(), &[keys::BARRIER])?.unwrap_or(0);
-    if revision > known {
+fn apply_barrier(revision: u64, tx: &mut Transition<'_>) -> ApplyResult {
+    let current: u64 = records::read(tx.state(), &[keys::BARRIER])?.unwrap_or(0);
+    if revision > current {
         tx.put(&[keys::BARRIER], &dnc_core::codec::encode(&revision));
         tx.commit()?;
     }
     Ok(ShardReply::Done)
 }
 
-/// Refuses a request whose id named another one; what came of it, if it was applied before.
-fn repeated(seen: Seen) -> Result<Option<Outcome>, ShardRefusal> {
-    match seen {
+/// Returns a request's outcome if it was already applied. Rejects it if a different request used its ID.
+fn previous_outcome(status: RequestStatus) -> Result<Option<Outcome>, ShardRejection> {
+    match status {
         _ if dnc_planted::is(Bug::ForgetRequests) => Ok(None),
-        Seen::New => Ok(None),
-        Seen::Before(outcome) => Ok(Some(outcome)),
-        Seen::Other => Err(ShardRefusal::RequestReused),
+        RequestStatus::New => Ok(None),
+        RequestStatus::Applied(outcome) => Ok(Some(outcome)),
+        RequestStatus::Conflict => Err(ShardRejection::RequestReused),
     }
 }
 
-// === impl From for Stop ===
+// === impl From for ApplyError ===
 
-impl From<ShardRefusal> for Stop {
-    fn from(why: ShardRefusal) -> Stop {
-        Stop::Refused(why)
+impl From<ShardRejection> for ApplyError {
+    fn from(rejection: ShardRejection) -> ApplyError {
+        ApplyError::Rejected(rejection)
     }
 }
 
-impl From<MachineError> for Stop {
-    fn from(error: MachineError) -> Stop {
-        Stop::Broken(error)
+impl From<MachineError> for ApplyError {
+    fn from(error: MachineError) -> ApplyError {
+        ApplyError::Fatal(error)
     }
 }
 
-impl From<ShardError> for Stop {
-    fn from(error: ShardError) -> Stop {
-        Stop::Broken(error.into())
+impl From<ShardError> for ApplyError {
+    fn from(error: ShardError) -> ApplyError {
+        ApplyError::Fatal(error.into())
     }
 }
 
-impl From<dnc_consensus::StoreError> for Stop {
-    fn from(error: dnc_consensus::StoreError) -> Stop {
-        Stop::Broken(error.into())
+impl From<dnc_consensus::StoreError> for ApplyError {
+    fn from(error: dnc_consensus::StoreError) -> ApplyError {
+        ApplyError::Fatal(error.into())
     }
 }

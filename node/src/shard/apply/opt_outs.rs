@@ -1,16 +1,16 @@
-//! What an opt-out ends besides the calls: the exemptions that the tenant had for the number until then, for all
-//! brands, and for good. They stay ended when the entry itself ends or is removed, and none is granted anew for what
-//! came before it, or before a revocation.
+//! How opt-outs affect exemptions. An opt-out permanently ends the tenant's existing exemptions for the number, for all
+//! brands. They stay ended if the opt-out expires or is removed, and no new exemption is granted for an event that
+//! predates an opt-out or a revocation.
 //!
-//! This is where the log is applied, so no way in passes it by. Its order says what was first.
+//! This is enforced when the log is applied, so no API can bypass it, and log order decides which came first.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use dnc_consensus::{Keyspace, Transition};
 use dnc_core::codec;
-use dnc_core::command::ShardRefusal;
-use dnc_core::exemption::{Exemption, Ground};
+use dnc_core::command::ShardRejection;
+use dnc_core::exemption::{Basis, Exemption};
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::{Removal, Suppression};
@@ -18,167 +18,168 @@ use dnc_proto::internal::ExemptionDetails;
 use jiff::civil::Date;
 use prost::Message;
 
-use super::Stop;
-use super::exemptions::standing;
-use crate::shard::draft::Draft;
-use crate::shard::keys::{self, EntryName, ExemptionName};
-use crate::shard::loaded::Loaded;
-use crate::shard::records::{Kept, Trace, read_entry, said};
+use super::ApplyError;
+use super::exemptions::active_exemptions;
+use crate::shard::entry_writer::EntryWriter;
+use crate::shard::keys::{self, ExemptionKey, SuppressionKey};
+use crate::shard::loaded::LoadedState;
+use crate::shard::records::{RemovedSuppression, StoredExemption, read_suppression, suppression_details};
 use crate::shard::{Shard, ShardError, scan, scan_from};
 
-/// Why an exemption ended that an opt-out ended.
-const OPTED_OUT: &str = "the person asked not to be called";
-/// What is said of a revocation that found nothing.
-pub(super) const NONE_STOOD: &str = "no exemption, but a revocation while none stood";
+/// The removal reason of an exemption that an opt-out ended.
+const OPTED_OUT_REASON: &str = "the person asked not to be called";
+/// The notes of the placeholder that records a revocation when no exemption was active.
+pub(super) const PLACEHOLDER_NOTES: &str = "no exemption, but a revocation while none stood";
 
-/// The exemptions that the opt-outs of one command end: each of them once, whoever is named first.
+/// Tracks the exemptions ended by one command's opt-outs. Each is ended once, by the first opt-out that applies.
 #[derive(Default)]
-pub(super) struct Ending {
+pub(super) struct EndedExemptions {
     seen: BTreeSet<(PhoneNumber, TenantId, RequestId)>,
-    /// How many each opt-out ended, if any.
-    pub ended: Vec<(RequestId, u64)>,
+    /// For each opt-out that ended exemptions, how many it ended.
+    pub counts: Vec<(RequestId, u64)>,
 }
 
-// === impl Ending ===
+// === impl EndedExemptions ===
 
-impl Ending {
-    /// Ends what stands for the number of a new suppression, if it is an opt-out.
-    pub fn end(
+impl EndedExemptions {
+    /// Ends the active exemptions for a new suppression's number, if the consumer requested the suppression.
+    pub fn apply_opt_out(
         &mut self,
-        loaded: &Loaded,
-        name: EntryName,
-        listed: &Suppression,
-        draft: &mut Draft<'_, '_>,
+        loaded: &LoadedState,
+        entry_key: SuppressionKey,
+        suppression: &Suppression,
+        writer: &mut EntryWriter<'_, '_>,
     ) -> Result<(), ShardError> {
-        if !listed.origin.ends_exemptions() {
+        if !suppression.origin.revokes_exemptions() {
             return Ok(());
         }
-        let mut standing = standing(loaded, (name.number, name.tenant))?;
-        standing.retain(|(_, exemption)| {
-            listed.ends_exemption_of(exemption.since) && self.seen.insert((name.number, name.tenant, exemption.id))
+        let mut active = active_exemptions(loaded, (entry_key.number, entry_key.tenant))?;
+        active.retain(|(_, exemption)| {
+            suppression.revokes_exemption_dated(exemption.since)
+                && self.seen.insert((entry_key.number, entry_key.tenant, exemption.id))
         });
-        if !standing.is_empty() {
-            self.ended.push((name.id, standing.len() as u64));
+        if !active.is_empty() {
+            self.counts.push((entry_key.id, active.len() as u64));
         }
-        for (exempted, exemption) in standing {
-            let removal = removal(listed, &exemption)?;
-            draft.end(exempted, exemption, removal);
+        for (exemption_key, exemption) in active {
+            let removal = opt_out_removal(suppression, &exemption)?;
+            writer.end_exemption(exemption_key, exemption, removal);
         }
         Ok(())
     }
 }
 
-/// How many exemptions an opt-out ended when it was listed.
-pub(super) fn ended_by(loaded: &Loaded, opt_out: EntryName) -> Result<u64, ShardError> {
-    if !loaded.may_have_past(opt_out.number) {
+/// How many exemptions an opt-out ended when it was added.
+pub(super) fn count_ended_by(loaded: &LoadedState, opt_out: SuppressionKey) -> Result<u64, ShardError> {
+    if !loaded.may_have_ended_entries(opt_out.number) {
         return Ok(0);
     }
     let mut ended = 0;
     scan(&loaded.state, &keys::exemptions(opt_out.tenant, opt_out.number), |_, value| {
-        let (_, removal): Kept = codec::open(value)?;
+        let (_, removal): StoredExemption = codec::decode_stored(value)?;
         ended += u64::from(removal.is_some_and(|removal| removal.request == Some(opt_out.id)));
         Ok(())
     })?;
     Ok(ended)
 }
 
-/// Refuses an exemption for what an opt-out or a revocation has ended: who sends all purchases again every night would
-/// bring it back. `known` are all exemptions of the number.
-pub(super) fn refuse_ended(
-    loaded: &Loaded,
+/// Rejects an exemption dated on or before an opt-out or revocation. Otherwise, a client that resends all purchases
+/// every night would restore it. `existing` must contain all exemptions of the number.
+pub(super) fn reject_predating(
+    loaded: &LoadedState,
     number: PhoneNumber,
     exemption: &Exemption,
-    known: &[Kept],
-) -> Result<(), Stop> {
+    existing: &[StoredExemption],
+) -> Result<(), ApplyError> {
     let opt_outs = opt_outs(loaded, number, exemption.tenant)?;
     if let Some(day) = opt_outs.iter().map(Suppression::day).max().filter(|day| exemption.since <= *day) {
-        return Err(ShardRefusal::OptedOut(day).into());
+        return Err(ShardRejection::OptedOut(day).into());
     }
-    match revoked_on(known, &opt_outs).filter(|day| exemption.since <= *day) {
-        Some(day) => Err(ShardRefusal::Revoked(day).into()),
+    match last_revocation_date(existing, &opt_outs).filter(|day| exemption.since <= *day) {
+        Some(day) => Err(ShardRejection::Revoked(day).into()),
         None => Ok(()),
     }
 }
 
-/// The last day on which exemptions were revoked. What an opt-out ended tells nothing: one that was taken in from
-/// elsewhere is older than the day on which it ended something here.
-fn revoked_on(known: &[Kept], opt_outs: &[Suppression]) -> Option<Date> {
-    let by_hand = |removal: &&Removal| opt_outs.iter().all(|opt_out| removal.request != Some(opt_out.id));
-    known.iter().filter_map(|(_, removal)| removal.as_ref().filter(by_hand)?.day_by_hand()).max()
+/// The date of the latest manual revocation. Removals caused by opt-outs are ignored, because an imported opt-out is
+/// older than the removal that it caused.
+fn last_revocation_date(existing: &[StoredExemption], opt_outs: &[Suppression]) -> Option<Date> {
+    let is_manual = |removal: &&Removal| opt_outs.iter().all(|opt_out| removal.request != Some(opt_out.id));
+    existing.iter().filter_map(|(_, removal)| removal.as_ref().filter(is_manual)?.manual_removal_day()).max()
 }
 
-/// Notes that the exemptions of a number were revoked while none stood, unless that is known of this day: as one that
-/// ended at once, so that nothing is granted for what came before.
-pub(super) fn bar(
-    loaded: &Loaded,
+/// Records a revocation that found no active exemption, unless an earlier revocation covers its date. It is stored as
+/// an already ended placeholder exemption, which blocks grants for earlier events.
+pub(super) fn record_empty_revocation(
+    loaded: &LoadedState,
     (number, tenant): (PhoneNumber, TenantId),
-    known: &[Kept],
+    existing: &[StoredExemption],
     removal: &Removal,
-    draft: &mut Draft<'_, '_>,
-) -> Result<(), Stop> {
-    let (Some(id), Some(day)) = (removal.request, removal.day_by_hand()) else { return Ok(()) };
-    if revoked_on(known, &opt_outs(loaded, number, tenant)?).is_some_and(|known| known >= day) {
+    writer: &mut EntryWriter<'_, '_>,
+) -> Result<(), ApplyError> {
+    let (Some(id), Some(day)) = (removal.request, removal.manual_removal_day()) else { return Ok(()) };
+    if last_revocation_date(existing, &opt_outs(loaded, number, tenant)?).is_some_and(|existing| existing >= day) {
         return Ok(());
     }
-    match known.iter().find(|(one, _)| one.id == id) {
-        // The same request, after it was forgotten.
-        Some((_, Some(before))) if before.request == Some(id) => return Ok(()),
-        Some(_) => return Err(ShardRefusal::RequestReused.into()),
+    match existing.iter().find(|(entry, _)| entry.id == id) {
+        // A retry of this request, after it was evicted from the deduplication cache.
+        Some((_, Some(previous))) if previous.request == Some(id) => return Ok(()),
+        Some(_) => return Err(ShardRejection::RequestReused.into()),
         None => {}
     }
-    begin_settled(draft)?;
-    let said = ExemptionDetails { notes: NONE_STOOD.to_owned(), ..ExemptionDetails::default() };
-    let nothing = Exemption {
+    mark_reconciled_if_empty(writer)?;
+    let details = ExemptionDetails { notes: PLACEHOLDER_NOTES.to_owned(), ..ExemptionDetails::default() };
+    let placeholder = Exemption {
         id,
         tenant,
-        // There is no word for none.
-        ground: Ground::Consent,
+        // The basis is arbitrary, because the enum has no "none" variant.
+        basis: Basis::Consent,
         since: day,
         expires_ms: None,
         granted_ms: removal.removed_ms,
-        details: said.encode_to_vec(),
+        details: details.encode_to_vec(),
     };
-    draft.ended(ExemptionName { number, tenant, id }, nothing, removal.clone());
+    writer.put_ended_exemption(ExemptionKey { number, tenant, id }, placeholder, removal.clone());
     Ok(())
 }
 
-fn removal(opt_out: &Suppression, exemption: &Exemption) -> Result<Removal, ShardError> {
+fn opt_out_removal(opt_out: &Suppression, exemption: &Exemption) -> Result<Removal, ShardError> {
     Ok(Removal {
         request: Some(opt_out.id),
-        reason: OPTED_OUT.to_owned(),
-        removed_by: said(opt_out)?.added_by,
-        // An opt-out that is taken in from elsewhere has the time that it had there.
+        reason: OPTED_OUT_REASON.to_owned(),
+        removed_by: suppression_details(opt_out)?.added_by,
+        // An imported opt-out keeps its original time, which may precede the grant.
         removed_ms: opt_out.added_ms.max(exemption.granted_ms),
     })
 }
 
-/// The opt-outs of a number, whether they stand or not.
-fn opt_outs(loaded: &Loaded, number: PhoneNumber, tenant: TenantId) -> Result<Vec<Suppression>, ShardError> {
+/// All opt-outs of a number, whether active or removed.
+fn opt_outs(loaded: &LoadedState, number: PhoneNumber, tenant: TenantId) -> Result<Vec<Suppression>, ShardError> {
     let mut opt_outs = Vec::new();
-    let mut note = |one: Suppression| {
-        if one.origin.ends_exemptions() {
-            opt_outs.push(one);
+    let mut collect = |entry: Suppression| {
+        if entry.origin.revokes_exemptions() {
+            opt_outs.push(entry);
         }
     };
-    for name in loaded.suppressions(number, tenant, None) {
-        note(read_entry(&loaded.state, name)?.ok_or(ShardError::Index)?);
+    for entry_key in loaded.suppressions(number, tenant, None) {
+        collect(read_suppression(&loaded.state, entry_key)?.ok_or(ShardError::Inconsistent)?);
     }
-    if loaded.may_have_past(number) {
-        scan(&loaded.state, &keys::whole_of(keys::TRACE, tenant, number), |_, value| {
-            let (removed, _): Trace = codec::open(value)?;
-            note(removed);
+    if loaded.may_have_ended_entries(number) {
+        scan(&loaded.state, &keys::suppressions(keys::REMOVED, tenant, number), |_, value| {
+            let (removed, _): RemovedSuppression = codec::decode_stored(value)?;
+            collect(removed);
             Ok(())
         })?;
     }
     Ok(opt_outs)
 }
 
-// Release 0.1 left exemptions standing beside an opt-out and behind it, and so they are in its backups. Sweeps go
-// through all exemptions once, and again after a restore.
+// Release 0.1 left exemptions active during and after an opt-out, and its backups contain them too. So sweeps reconcile
+// all exemptions with the opt-outs once, and again after a restore.
 
-/// The first exemption that was not held against the opt-outs of its number yet; none if all were.
-pub(in crate::shard) fn unsettled(state: &Keyspace) -> Result<Option<Vec<u8>>, ShardError> {
-    match state.get(&[keys::SETTLED])? {
+/// The key of the first exemption that has not been reconciled with its number's opt-outs, or `None` if all have.
+pub(in crate::shard) fn first_unreconciled(state: &Keyspace) -> Result<Option<Vec<u8>>, ShardError> {
+    match state.get(&[keys::RECONCILE_CURSOR])? {
         Some(next) => Ok(Some(next.to_vec()).filter(|next| !next.is_empty())),
         None => {
             let mut first = None;
@@ -191,50 +192,54 @@ pub(in crate::shard) fn unsettled(state: &Keyspace) -> Result<Option<Vec<u8>>, S
     }
 }
 
-/// Notes that there is nothing to settle, where an exemption is the first of all.
-pub(super) fn begin_settled(draft: &mut Draft<'_, '_>) -> Result<(), ShardError> {
-    if draft.state().get(&[keys::SETTLED])?.is_none() && unsettled(draft.state())?.is_none() {
-        draft.tx().put(&[keys::SETTLED], &[]);
+/// Marks reconciliation as complete if the shard has no exemptions yet.
+pub(super) fn mark_reconciled_if_empty(writer: &mut EntryWriter<'_, '_>) -> Result<(), ShardError> {
+    if writer.state().get(&[keys::RECONCILE_CURSOR])?.is_none() && first_unreconciled(writer.state())?.is_none() {
+        writer.tx().put(&[keys::RECONCILE_CURSOR], &[]);
     }
     Ok(())
 }
 
 impl Shard {
-    /// Ends the exemptions, of so many, that were granted before an opt-out of their number. How many there were; none
-    /// if all were looked at before.
-    pub(super) fn settle(&self, limit: usize, tx: &mut Transition<'_>) -> Result<Option<u64>, Stop> {
-        let Some(from) = unsettled(tx.state())? else {
+    /// Scans up to `limit` exemptions and ends those that were granted before an opt-out of their number. Returns how
+    /// many ended, or `None` if reconciliation was already complete.
+    pub(super) fn reconcile_exemptions(
+        &self,
+        limit: usize,
+        tx: &mut Transition<'_>,
+    ) -> Result<Option<u64>, ApplyError> {
+        let Some(from) = first_unreconciled(tx.state())? else {
             return Ok(None);
         };
-        let (mut page, mut next): (Vec<(ExemptionName, Exemption)>, _) = (Vec::new(), Vec::new());
-        let mut looked = 0;
+        let (mut page, mut next): (Vec<(ExemptionKey, Exemption)>, _) = (Vec::new(), Vec::new());
+        let mut scanned = 0;
         scan_from(tx.state(), &[keys::EXEMPTION], &from, |key, value| {
-            if looked == limit {
+            if scanned == limit {
                 next = key.to_vec();
                 return Ok(ControlFlow::Break(()));
             }
-            looked += 1;
-            if let (exemption, None) = codec::open::<Kept>(value)? {
+            scanned += 1;
+            if let (exemption, None) = codec::decode_stored::<StoredExemption>(value)? {
                 let number = keys::parse_exemption(key)?;
-                page.push((ExemptionName { number, tenant: exemption.tenant, id: exemption.id }, exemption));
+                page.push((ExemptionKey { number, tenant: exemption.tenant, id: exemption.id }, exemption));
             }
             Ok(ControlFlow::Continue(()))
         })?;
         let loaded = self.loaded()?;
-        let mut draft = self.draft(tx);
-        draft.tx().put(&[keys::SETTLED], &next);
+        let mut writer = self.writer(tx);
+        writer.tx().put(&[keys::RECONCILE_CURSOR], &next);
         let mut ended = 0;
-        for (name, exemption) in page {
-            let opt_outs = opt_outs(&loaded, name.number, name.tenant)?;
-            let earlier = opt_outs.into_iter().filter(|one| one.ends_exemption_of(exemption.since));
-            let last = earlier.max_by_key(|one| (one.added_ms, one.id));
+        for (entry_key, exemption) in page {
+            let opt_outs = opt_outs(&loaded, entry_key.number, entry_key.tenant)?;
+            let applicable = opt_outs.into_iter().filter(|entry| entry.revokes_exemption_dated(exemption.since));
+            let last = applicable.max_by_key(|entry| (entry.added_ms, entry.id));
             if let Some(opt_out) = last.filter(|opt_out| exemption.granted_ms <= opt_out.added_ms) {
-                let removal = removal(&opt_out, &exemption)?;
-                draft.end(name, exemption, removal);
+                let removal = opt_out_removal(&opt_out, &exemption)?;
+                writer.end_exemption(entry_key, exemption, removal);
                 ended += 1;
             }
         }
-        self.commit(draft)?;
+        self.commit(writer)?;
         Ok(Some(ended))
     }
 }

@@ -1,4 +1,4 @@
-//! Deleting what no kept version needs, a page of blocks at a time.
+//! Deletes the list blocks that no retained version needs, one page at a time.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -9,10 +9,10 @@ use dnc_core::codec;
 use dnc_core::command::{MAX_SWEEP, ShardReply};
 use dnc_core::ids::{RegistryId, VersionId};
 
-use super::Done;
-use super::bulk::{delete_block, floor, put_mark};
-use crate::shard::prune::Plan;
-use crate::shard::versions::{self, Mark, MarkState};
+use super::ApplyResult;
+use super::lists::{delete_block, put_meta, version_floor};
+use crate::shard::prune::PrunePlan;
+use crate::shard::versions::{self, VersionMeta, VersionPhase};
 use crate::shard::{Shard, keys, limits, scan_from};
 
 impl Shard {
@@ -23,16 +23,16 @@ impl Shard {
         from: BlockId,
         limit: u32,
         tx: &mut Transition<'_>,
-    ) -> Done {
-        limits::versions(keep)?;
+    ) -> ApplyResult {
+        limits::check_versions(keep)?;
         let keep: BTreeSet<VersionId> = keep.iter().copied().collect();
         let limit = limit.clamp(1, MAX_SWEEP) as usize;
-        let plan = Plan::new(&versions::marks_of(tx.state(), registry)?, &keep);
+        let plan = PrunePlan::new(&versions::registry_metas(tx.state(), registry)?, &keep);
 
         let mut stored: Vec<(BlockId, Vec<VersionId>)> = Vec::new();
         let mut next = None;
-        let (all, start) = (keys::blocks(registry), keys::versions_of(registry, from));
-        scan_from(tx.state(), &all, &start, |key, _| {
+        let (prefix, start) = (keys::blocks(registry), keys::block_versions(registry, from));
+        scan_from(tx.state(), &prefix, &start, |key, _| {
             let (block, version) = keys::parse_block(key)?;
             if let Some((last, versions)) = stored.last_mut()
                 && *last == block
@@ -49,31 +49,31 @@ impl Shard {
         })?;
 
         let mut deleted = 0;
-        let mut holding = BTreeSet::new();
+        let mut still_referenced = BTreeSet::new();
         for (block, versions) in stored {
-            let spared = plan.spared(&versions);
-            for version in versions.iter().filter(|version| !spared.contains(version)) {
+            let needed = plan.needed_copies(&versions);
+            for version in versions.iter().filter(|version| !needed.contains(version)) {
                 delete_block(registry, block, *version, tx);
                 deleted += 1;
             }
-            holding.extend(spared.difference(&keep));
+            still_referenced.extend(needed.difference(&keep));
         }
-        // Before the first of its blocks is gone nobody may look for them any more.
-        for version in &plan.given_up {
-            put_mark((registry, *version), &Mark { ancestry: Vec::new(), state: MarkState::Dropped }, tx);
+        // Mark a version as dropped before any of its blocks disappear, so that readers stop using it.
+        for version in &plan.to_drop {
+            put_meta((registry, *version), &VersionMeta { ancestry: Vec::new(), state: VersionPhase::Dropped }, tx);
         }
         if next.is_none() {
-            for version in &plan.forgotten {
+            for version in &plan.to_purge {
                 tx.delete(&keys::version(registry, *version));
             }
-            if plan.floor > floor(tx.state(), registry)? {
-                tx.put(&keys::floor(registry), &codec::encode(&plan.floor));
+            if plan.floor > version_floor(tx.state(), registry)? {
+                tx.put(&keys::version_floor(registry), &codec::encode(&plan.floor));
             }
         }
         tx.commit()?;
-        for version in &plan.given_up {
-            self.versions.dropped((registry, *version));
+        for version in &plan.to_drop {
+            self.versions.remove((registry, *version));
         }
-        Ok(ShardReply::Pruned { deleted, next, holding: holding.into_iter().collect() })
+        Ok(ShardReply::Pruned { deleted, next, holding: still_referenced.into_iter().collect() })
     }
 }

@@ -1,87 +1,89 @@
-//! Entries of a backup, taken back as they were. Room is not counted: the cluster that they come from did so, and an
-//! entry that was acknowledged there is not refused here.
+//! Restores records from a backup unchanged. Per-number entry limits are not enforced: the source cluster enforced
+//! them, and an entry that it acknowledged must not be rejected.
 
 use std::collections::BTreeSet;
 
 use dnc_consensus::Transition;
 use dnc_core::codec;
-use dnc_core::command::{MAX_BATCH, ShardRefusal, ShardReply};
+use dnc_core::command::{MAX_BATCH, ShardRejection, ShardReply};
 use dnc_core::counts::Counts;
 use dnc_core::exemption::Exemption;
 use dnc_core::number::PhoneNumber;
 use dnc_core::record::Record;
 use dnc_core::suppression::{Removal, Suppression};
 
-use super::{Done, Rules, Stop};
-use crate::shard::draft::Draft;
-use crate::shard::keys::{self, EntryName, ExemptionName};
-use crate::shard::loaded::Loaded;
-use crate::shard::records::{EntryState, Kept, fate_of, fate_of_exemption, read, read_entry};
+use super::{ApplyError, ApplyResult, ApplyRules};
+use crate::shard::entry_writer::EntryWriter;
+use crate::shard::keys::{self, ExemptionKey, SuppressionKey};
+use crate::shard::loaded::LoadedState;
+use crate::shard::records::{EntryState, StoredExemption, exemption_state, read, read_suppression, suppression_state};
 use crate::shard::{Shard, ShardError, limits};
 
 impl Shard {
-    pub(super) fn restore(&self, records: Vec<Record>, rules: Rules, tx: &mut Transition<'_>) -> Done {
-        self.accept_records(&records)?;
-        let mut draft = self.draft(tx).bundling(rules >= Rules::Level4);
+    pub(super) fn restore(&self, records: Vec<Record>, rules: ApplyRules, tx: &mut Transition<'_>) -> ApplyResult {
+        self.validate_records(&records)?;
+        let mut writer = self.writer(tx).with_bundling(rules >= ApplyRules::Level4);
         if records.iter().any(|record| !matches!(record, Record::Counts { .. })) {
-            // They come in any order, and may be of a release that left exemptions standing behind an opt-out.
-            draft.tx().delete(&[keys::SETTLED]);
+            // Restart the reconciliation of exemptions with opt-outs. Records arrive in any order, and may come from a
+            // release in which opt-outs did not end exemptions.
+            writer.tx().delete(&[keys::RECONCILE_CURSOR]);
         }
         let loaded = self.loaded()?;
         let mut new = 0;
         for record in records {
             new += u64::from(match record {
                 Record::Suppression { number, registry, suppression, removal } => {
-                    let name = EntryName { number, registry, tenant: suppression.tenant, id: suppression.id };
-                    restore_suppression(&loaded, &mut draft, name, suppression, removal, rules)?
+                    let entry_key = SuppressionKey { number, registry, tenant: suppression.tenant, id: suppression.id };
+                    restore_suppression(&loaded, &mut writer, entry_key, suppression, removal, rules)?
                 }
                 Record::Exemption { number, exemption, removal } => {
-                    restore_exemption(&loaded, &mut draft, number, exemption, removal)?
+                    restore_exemption(&loaded, &mut writer, number, exemption, removal)?
                 }
                 Record::Counts { tenant, day, counts } => {
                     let key = keys::counts(day, tenant);
-                    let before: Option<Counts> = read(draft.state(), &key)?;
-                    let is_new = before.is_none();
-                    let mut sum = before.unwrap_or_default();
-                    sum.raise(&counts);
-                    draft.tx().put(&key, &codec::encode(&sum));
+                    let stored: Option<Counts> = read(writer.state(), &key)?;
+                    let is_new = stored.is_none();
+                    let mut merged = stored.unwrap_or_default();
+                    merged.merge_max(&counts);
+                    writer.tx().put(&key, &codec::encode(&merged));
                     is_new
                 }
             });
         }
-        self.commit(draft)?;
+        self.commit(writer)?;
         Ok(ShardReply::Restored { new })
     }
 
-    /// Whether these can be taken, whatever is there already. Each is looked up as things were before the command, so
-    /// none may be there twice.
-    fn accept_records(&self, records: &[Record]) -> Result<(), ShardRefusal> {
+    /// Validates records without reading the state. Duplicates are rejected, because each record is compared only with
+    /// the state before the command.
+    fn validate_records(&self, records: &[Record]) -> Result<(), ShardRejection> {
         if records.is_empty() || records.len() > MAX_BATCH {
-            return Err(ShardRefusal::BadBatch(u32::try_from(MAX_BATCH).expect("a small constant")));
+            return Err(ShardRejection::BadBatch(u32::try_from(MAX_BATCH).expect("a small constant")));
         }
         let (mut entries, mut exemptions, mut days) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
         for record in records {
-            let is_first = match record {
+            let is_unique = match record {
                 Record::Suppression { number, registry, suppression, removal } => {
-                    self.refuse_foreign(*number)?;
-                    limits::suppression(suppression)?;
-                    removal.iter().try_for_each(limits::removal)?;
-                    // Its whole name: who imports what another tenant has exported has entries of the same ids.
+                    self.require_owned(*number)?;
+                    limits::check_suppression(suppression)?;
+                    removal.iter().try_for_each(limits::check_removal)?;
+                    // Compare the full key: a tenant that imports another tenant's export has entries with the same
+                    // IDs.
                     entries.insert((*number, *registry, suppression.tenant, suppression.id))
                 }
                 Record::Exemption { number, exemption, removal } => {
-                    self.refuse_foreign(*number)?;
-                    limits::exemption(exemption)?;
-                    removal.iter().try_for_each(limits::removal)?;
+                    self.require_owned(*number)?;
+                    limits::check_exemption(exemption)?;
+                    removal.iter().try_for_each(limits::check_removal)?;
                     exemptions.insert((*number, exemption.tenant, exemption.id))
                 }
                 Record::Counts { tenant, day, counts } => {
-                    limits::day(counts)?;
+                    limits::check_totals(counts)?;
                     days.insert((*tenant, *day))
                 }
             };
-            if !is_first {
-                return Err(ShardRefusal::RequestReused);
+            if !is_unique {
+                return Err(ShardRejection::RequestReused);
             }
         }
         Ok(())
@@ -89,51 +91,52 @@ impl Shard {
 }
 
 fn restore_suppression(
-    loaded: &Loaded,
-    draft: &mut Draft<'_, '_>,
-    name: EntryName,
+    loaded: &LoadedState,
+    writer: &mut EntryWriter<'_, '_>,
+    entry_key: SuppressionKey,
     suppression: Suppression,
     removal: Option<Removal>,
-    rules: Rules,
-) -> Result<bool, Stop> {
-    match (fate_of(loaded, name)?, removal) {
-        (EntryState::Unknown, None) => draft.list(name, suppression),
-        (EntryState::Unknown, Some(removal)) => draft.trace(name, suppression, removal),
-        (EntryState::Stands, Some(removal)) => {
-            // With the index keys that it has, which need not be those of the copy.
-            let stored = read_entry(draft.state(), name)?.ok_or(ShardError::Index)?;
-            draft.remove(name, stored, removal)?;
+    rules: ApplyRules,
+) -> Result<bool, ApplyError> {
+    match (suppression_state(loaded, entry_key)?, removal) {
+        (EntryState::Unknown, None) => writer.add_suppression(entry_key, suppression),
+        (EntryState::Unknown, Some(removal)) => writer.put_removed(entry_key, suppression, removal),
+        (EntryState::Active, Some(removal)) => {
+            // Use the stored entry, whose index keys may differ from those of the backup's copy.
+            let stored = read_suppression(writer.state(), entry_key)?.ok_or(ShardError::Inconsistent)?;
+            writer.remove_suppression(entry_key, stored, removal)?;
             return Ok(false);
         }
-        (EntryState::Stands, None) if rules >= Rules::Level5 && suppression.verified_ms > suppression.added_ms => {
-            let stored = read_entry(draft.state(), name)?.ok_or(ShardError::Index)?;
+        (EntryState::Active, None) if rules >= ApplyRules::Level5 && suppression.verified_ms > suppression.added_ms => {
+            let stored = read_suppression(writer.state(), entry_key)?.ok_or(ShardError::Inconsistent)?;
             if stored.verified_ms < suppression.verified_ms {
-                draft.verify(name, stored, suppression.verified_ms)?;
+                writer.verify(entry_key, stored, suppression.verified_ms)?;
             }
             return Ok(false);
         }
-        (EntryState::Stands, None) | (EntryState::Removed, _) => return Ok(false),
+        (EntryState::Active, None) | (EntryState::Removed, _) => return Ok(false),
     }
     Ok(true)
 }
 
 fn restore_exemption(
-    loaded: &Loaded,
-    draft: &mut Draft<'_, '_>,
+    loaded: &LoadedState,
+    writer: &mut EntryWriter<'_, '_>,
     number: PhoneNumber,
     exemption: Exemption,
     removal: Option<Removal>,
-) -> Result<bool, Stop> {
-    let name = ExemptionName { number, tenant: exemption.tenant, id: exemption.id };
-    match (fate_of_exemption(loaded, name)?, removal) {
-        (EntryState::Unknown, None) => draft.grant(name, exemption),
-        (EntryState::Unknown, Some(removal)) => draft.ended(name, exemption, removal),
-        (EntryState::Stands, Some(removal)) => {
-            let (stored, _): Kept = read(draft.state(), &name.whole())?.ok_or(ShardError::Index)?;
-            draft.end(name, stored, removal);
+) -> Result<bool, ApplyError> {
+    let entry_key = ExemptionKey { number, tenant: exemption.tenant, id: exemption.id };
+    match (exemption_state(loaded, entry_key)?, removal) {
+        (EntryState::Unknown, None) => writer.grant(entry_key, exemption),
+        (EntryState::Unknown, Some(removal)) => writer.put_ended_exemption(entry_key, exemption, removal),
+        (EntryState::Active, Some(removal)) => {
+            let (stored, _): StoredExemption =
+                read(writer.state(), &entry_key.record_key())?.ok_or(ShardError::Inconsistent)?;
+            writer.end_exemption(entry_key, stored, removal);
             return Ok(false);
         }
-        (EntryState::Stands, None) | (EntryState::Removed, _) => return Ok(false),
+        (EntryState::Active, None) | (EntryState::Removed, _) => return Ok(false),
     }
     Ok(true)
 }

@@ -1,40 +1,41 @@
-//! What routers have a shard keep for them: records until they are archived, violations, and cells.
+//! Applies commands that store data for routers: audit records awaiting archival (the journal), violation events, and
+//! coordination values (cells).
 
 use dnc_consensus::Transition;
 use dnc_core::cell::{Cell, CellName};
 use dnc_core::codec;
-use dnc_core::command::{ShardRefusal, ShardReply};
+use dnc_core::command::{ShardRejection, ShardReply};
 use dnc_core::feed::{FeedEntry, Topic};
 use dnc_core::ids::Position;
 use dnc_core::journal::JournalEntry;
 
-use super::Done;
+use super::ApplyResult;
 use crate::shard::records::read_or_default;
 use crate::shard::{feed, journal, keys};
 
-/// A batch that comes again is kept again: whoever archives knows it by its numbers.
-pub(super) fn record(batch: Vec<u8>, room: u64, tx: &mut Transition<'_>) -> Done {
-    if journal::bytes(tx.state())? >= room {
-        return Err(ShardRefusal::JournalFull.into());
+/// A retried batch is stored twice. The archiver detects duplicates by their sequence numbers.
+pub(super) fn append_audit_batch(batch: Vec<u8>, max_bytes: u64, tx: &mut Transition<'_>) -> ApplyResult {
+    if journal::bytes(tx.state())? >= max_bytes {
+        return Err(ShardRejection::JournalFull.into());
     }
     journal::append(tx, &JournalEntry::Batch(batch))?;
     Ok(ShardReply::Done)
 }
 
-pub(super) fn trim(through: Position, tx: &mut Transition<'_>) -> Done {
+pub(super) fn trim_journal(through: Position, tx: &mut Transition<'_>) -> ApplyResult {
     journal::trim(tx, through)?;
     Ok(ShardReply::Done)
 }
 
-pub(super) fn set_cell(name: CellName, cell: &Cell, tx: &mut Transition<'_>) -> Done {
-    if !cell.follows(&read_or_default(tx.state(), &keys::cell(name))?) {
-        return Err(ShardRefusal::Overtaken.into());
+pub(super) fn set_cell(name: CellName, cell: &Cell, tx: &mut Transition<'_>) -> ApplyResult {
+    if !cell.can_replace(&read_or_default(tx.state(), &keys::cell(name))?) {
+        return Err(ShardRejection::ConcurrentChange.into());
     }
     tx.put(&keys::cell(name), &codec::encode(cell));
     Ok(ShardReply::Done)
 }
 
-pub(super) fn publish(entry: &FeedEntry, shards: u32, tx: &mut Transition<'_>) -> Done {
-    feed::append(tx, Topic::Violations, entry, Topic::Violations.room(shards))?;
+pub(super) fn publish_violations(entry: &FeedEntry, shard_count: u32, tx: &mut Transition<'_>) -> ApplyResult {
+    feed::append(tx, Topic::Violations, entry, Topic::Violations.capacity_bytes(shard_count))?;
     Ok(ShardReply::Done)
 }

@@ -1,44 +1,45 @@
-//! Suppressions: one, many, removed, verified.
+//! Applies the commands that add, remove and verify suppressions (entries on the internal DNC list).
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_consensus::Transition;
-use dnc_core::command::{Addition, MAX_BATCH, ShardRefusal, ShardReply};
+use dnc_core::command::{Addition, MAX_BATCH, ShardRejection, ShardReply};
 use dnc_core::ids::{RegistryId, RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::{Removal, Suppression};
 
-use super::opt_outs::{Ending, ended_by};
-use super::{Done, Rules, Stop};
-use crate::shard::keys::EntryName;
-use crate::shard::limits::{self, MAX_ENTRIES, MAX_STANDING};
-use crate::shard::loaded::Loaded;
-use crate::shard::records::{EntryState, fate_of, fates_of, read_entry};
-use crate::shard::requests::{Answered, Kind, Outcome, Subject};
+use super::opt_outs::{EndedExemptions, count_ended_by};
+use super::{ApplyError, ApplyResult, ApplyRules};
+use crate::shard::keys::SuppressionKey;
+use crate::shard::limits::{self, MAX_ENTRIES_PER_NUMBER, MAX_TENANT_ENTRIES};
+use crate::shard::loaded::LoadedState;
+use crate::shard::records::{EntryState, read_suppression, suppression_state, suppression_states};
+use crate::shard::requests::{AppliedRequest, Fingerprint, Outcome, RequestKind};
 use crate::shard::{Shard, ShardError};
 
-/// Whose suppressions, of which number, in which registry.
-type Owned = (PhoneNumber, RegistryId, TenantId);
+/// Selects one tenant's suppressions for one number in one registry.
+type Target = (PhoneNumber, RegistryId, TenantId);
 
 impl Shard {
-    pub(super) fn suppress(&self, addition: Addition, rules: Rules, tx: &mut Transition<'_>) -> Done {
+    pub(super) fn suppress(&self, addition: Addition, rules: ApplyRules, tx: &mut Transition<'_>) -> ApplyResult {
         let request = addition.suppression.id;
-        let name = self.accept(&addition)?;
-        let subject = Subject::of(Kind::Suppress, &(name.number, name.registry, name.tenant));
-        let (key, _) = self.recall(name.tenant, request, subject, rules)?;
+        let entry_key = self.validate_addition(&addition)?;
+        let fingerprint =
+            Fingerprint::new(RequestKind::Suppress, &(entry_key.number, entry_key.registry, entry_key.tenant));
+        let (dedup_id, _) = self.find_request(entry_key.tenant, request, fingerprint, rules)?;
         let loaded = self.loaded()?;
-        match fate_of(&loaded, name)? {
-            EntryState::Stands => {
-                let exemptions_ended = ended_by(&loaded, name)?;
+        match suppression_state(&loaded, entry_key)? {
+            EntryState::Active => {
+                let exemptions_ended = count_ended_by(&loaded, entry_key)?;
                 return Ok(ShardReply::Suppressed { id: request, exemptions_ended });
             }
-            // Acknowledging it again would say that it stands.
-            EntryState::Removed => return Err(ShardRefusal::Ended.into()),
+            // Acknowledging the retry would imply that the suppression is still active.
+            EntryState::Removed => return Err(ShardRejection::EntryRemoved.into()),
             EntryState::Unknown => {}
         }
-        Room::default().take(&loaded, name)?;
-        let answered = Answered { request: key, subject, outcome: Outcome::Suppressed };
-        let ended = self.list(vec![(name, addition.suppression)], answered, rules, tx)?;
+        EntryQuota::default().reserve_suppression(&loaded, entry_key)?;
+        let applied = AppliedRequest { request: dedup_id, subject: fingerprint, outcome: Outcome::Suppressed };
+        let ended = self.add_suppressions(vec![(entry_key, addition.suppression)], applied, rules, tx)?;
         Ok(ShardReply::Suppressed { id: request, exemptions_ended: ended.iter().map(|(_, ended)| ended).sum() })
     }
 
@@ -46,185 +47,198 @@ impl Shard {
         &self,
         request: RequestId,
         additions: Vec<Addition>,
-        rules: Rules,
+        rules: ApplyRules,
         tx: &mut Transition<'_>,
-    ) -> Done {
+    ) -> ApplyResult {
         if additions.is_empty() || additions.len() > MAX_BATCH {
             let limit = u32::try_from(MAX_BATCH).expect("a small constant");
-            return Err(ShardRefusal::BadBatch(limit).into());
+            return Err(ShardRejection::BadBatch(limit).into());
         }
-        let names = additions.iter().map(|addition| self.accept(addition)).collect::<Result<Vec<_>, _>>()?;
-        let ids: BTreeSet<RequestId> = names.iter().map(|name| name.id).collect();
-        if ids.len() < names.len() {
-            return Err(ShardRefusal::RequestReused.into());
+        let entry_keys =
+            additions.iter().map(|addition| self.validate_addition(addition)).collect::<Result<Vec<_>, _>>()?;
+        let ids: BTreeSet<RequestId> = entry_keys.iter().map(|entry_key| entry_key.id).collect();
+        if ids.len() < entry_keys.len() {
+            return Err(ShardRejection::RequestReused.into());
         }
-        let about: Vec<_> = names.iter().map(|name| (name.number, name.registry, name.tenant, name.id)).collect();
-        let subject = Subject::of(Kind::SuppressMany, &about);
-        let (key, before) = self.recall(names[0].tenant, request, subject, rules)?;
+        let content: Vec<_> = entry_keys
+            .iter()
+            .map(|entry_key| (entry_key.number, entry_key.registry, entry_key.tenant, entry_key.id))
+            .collect();
+        let fingerprint = Fingerprint::new(RequestKind::SuppressMany, &content);
+        let (dedup_id, previous) = self.find_request(entry_keys[0].tenant, request, fingerprint, rules)?;
         let loaded = self.loaded()?;
-        let fates = fates_of(&loaded, &names)?;
+        let states = suppression_states(&loaded, &entry_keys)?;
         let mut new = Vec::new();
-        // Of entries that another command of the same request has brought, which ended exemptions then.
+        // Counts of the exemptions ended by entries that an earlier command of this request added.
         let mut ended_before = Vec::new();
-        let mut room = Room::default();
-        for ((name, fate), addition) in names.iter().copied().zip(fates).zip(additions) {
-            let own = Subject::of(Kind::Suppress, &(name.number, name.registry, name.tenant));
-            if name.id != request {
-                self.recall(name.tenant, name.id, own, rules)?;
+        let mut quota = EntryQuota::default();
+        for ((entry_key, state), addition) in entry_keys.iter().copied().zip(states).zip(additions) {
+            let entry_fingerprint =
+                Fingerprint::new(RequestKind::Suppress, &(entry_key.number, entry_key.registry, entry_key.tenant));
+            if entry_key.id != request {
+                self.find_request(entry_key.tenant, entry_key.id, entry_fingerprint, rules)?;
             }
-            match fate {
-                EntryState::Stands => ended_before.push((name.id, ended_by(&loaded, name)?)),
-                EntryState::Removed => return Err(ShardRefusal::Ended.into()),
-                // Entries of a request that was carried out leave a trace, so it was another one.
-                EntryState::Unknown if before.is_some() => return Err(ShardRefusal::RequestReused.into()),
+            match state {
+                EntryState::Active => ended_before.push((entry_key.id, count_ended_by(&loaded, entry_key)?)),
+                EntryState::Removed => return Err(ShardRejection::EntryRemoved.into()),
+                // Even removed entries leave a record, so the request already applied under this ID was a different
+                // one.
+                EntryState::Unknown if previous.is_some() => return Err(ShardRejection::RequestReused.into()),
                 EntryState::Unknown => {
-                    room.take(&loaded, name)?;
-                    new.push((name, addition.suppression));
+                    quota.reserve_suppression(&loaded, entry_key)?;
+                    new.push((entry_key, addition.suppression));
                 }
             }
         }
         ended_before.retain(|(_, ended)| *ended > 0);
-        if let Some(outcome) = before {
+        if let Some(outcome) = previous {
             let added = if let Outcome::SuppressedMany(added) = outcome { added } else { 0 };
             return Ok(ShardReply::SuppressedMany { added, exemptions_ended: ended_before });
         }
         let added = new.len() as u64;
-        let answered = Answered { request: key, subject, outcome: Outcome::SuppressedMany(added) };
-        let mut exemptions_ended = self.list(new, answered, rules, tx)?;
+        let applied =
+            AppliedRequest { request: dedup_id, subject: fingerprint, outcome: Outcome::SuppressedMany(added) };
+        let mut exemptions_ended = self.add_suppressions(new, applied, rules, tx)?;
         exemptions_ended.append(&mut ended_before);
-        exemptions_ended.sort_by_cached_key(|(id, _)| names.iter().position(|name| name.id == *id));
+        exemptions_ended.sort_by_cached_key(|(id, _)| entry_keys.iter().position(|entry_key| entry_key.id == *id));
         Ok(ShardReply::SuppressedMany { added, exemptions_ended })
     }
 
-    pub(super) fn release(
+    pub(super) fn remove_suppressions(
         &self,
         request: RequestId,
-        owned: Owned,
-        named: &[RequestId],
+        target: Target,
+        ids: &[RequestId],
         removal: Removal,
-        rules: Rules,
+        rules: ApplyRules,
         tx: &mut Transition<'_>,
-    ) -> Done {
-        self.refuse_foreign(owned.0)?;
-        limits::removal(&removal)?;
-        let subject = Subject::of(Kind::Release, &owned);
-        let (key, before) = self.recall(owned.2, request, subject, rules)?;
-        if let Some(outcome) = before {
+    ) -> ApplyResult {
+        self.require_owned(target.0)?;
+        limits::check_removal(&removal)?;
+        let fingerprint = Fingerprint::new(RequestKind::Release, &target);
+        let (dedup_id, previous) = self.find_request(target.2, request, fingerprint, rules)?;
+        if let Some(outcome) = previous {
             return Ok(outcome.reply(request));
         }
-        let named: BTreeSet<RequestId> = named.iter().copied().collect();
-        let mut standing = standing(&*self.loaded()?, owned)?;
-        standing.retain(|(name, _)| named.contains(&name.id));
-        let outcome = Outcome::Released(standing.len() as u64);
-        let mut draft = self.draft(tx);
-        for (name, suppression) in standing {
-            draft.remove(name, suppression, removal.clone())?;
+        let ids: BTreeSet<RequestId> = ids.iter().copied().collect();
+        let mut active = active_suppressions(&*self.loaded()?, target)?;
+        active.retain(|(entry_key, _)| ids.contains(&entry_key.id));
+        let outcome = Outcome::Released(active.len() as u64);
+        let mut writer = self.writer(tx);
+        for (entry_key, suppression) in active {
+            writer.remove_suppression(entry_key, suppression, removal.clone())?;
         }
-        self.remember(Answered { request: key, subject, outcome }, draft.tx());
-        self.commit(draft)?;
+        self.record_request(AppliedRequest { request: dedup_id, subject: fingerprint, outcome }, writer.tx());
+        self.commit(writer)?;
         Ok(outcome.reply(request))
     }
 
     pub(super) fn verify(
         &self,
         request: RequestId,
-        owned: Owned,
+        target: Target,
         verified_ms: u64,
-        rules: Rules,
+        rules: ApplyRules,
         tx: &mut Transition<'_>,
-    ) -> Done {
-        self.refuse_foreign(owned.0)?;
-        let subject = Subject::of(Kind::Verify, &owned);
-        let (key, before) = self.recall(owned.2, request, subject, rules)?;
-        if let Some(outcome) = before {
+    ) -> ApplyResult {
+        self.require_owned(target.0)?;
+        let fingerprint = Fingerprint::new(RequestKind::Verify, &target);
+        let (dedup_id, previous) = self.find_request(target.2, request, fingerprint, rules)?;
+        if let Some(outcome) = previous {
             return Ok(outcome.reply(request));
         }
-        let standing = standing(&*self.loaded()?, owned)?;
-        let outcome = Outcome::Verified(standing.len() as u64);
-        let mut draft = self.draft(tx);
-        for (name, suppression) in standing {
+        let active = active_suppressions(&*self.loaded()?, target)?;
+        let outcome = Outcome::Verified(active.len() as u64);
+        let mut writer = self.writer(tx);
+        for (entry_key, suppression) in active {
             if suppression.verified_ms < verified_ms {
-                draft.verify(name, suppression, verified_ms)?;
+                writer.verify(entry_key, suppression, verified_ms)?;
             }
         }
-        self.remember(Answered { request: key, subject, outcome }, draft.tx());
-        self.commit(draft)?;
+        self.record_request(AppliedRequest { request: dedup_id, subject: fingerprint, outcome }, writer.tx());
+        self.commit(writer)?;
         Ok(outcome.reply(request))
     }
 
-    /// Whether an addition can be, whatever is there already; its name.
-    fn accept(&self, addition: &Addition) -> Result<EntryName, ShardRefusal> {
+    /// Validates an addition without reading the state, and returns its key.
+    fn validate_addition(&self, addition: &Addition) -> Result<SuppressionKey, ShardRejection> {
         let Addition { number, registry, suppression } = addition;
-        self.refuse_foreign(*number)?;
-        limits::suppression(suppression)?;
-        Ok(EntryName { number: *number, registry: *registry, tenant: suppression.tenant, id: suppression.id })
+        self.require_owned(*number)?;
+        limits::check_suppression(suppression)?;
+        Ok(SuppressionKey { number: *number, registry: *registry, tenant: suppression.tenant, id: suppression.id })
     }
 
-    /// Lists new suppressions, and remembers the request that asked for it. Which of them ended exemptions, and how
-    /// many.
-    fn list(
+    /// Adds suppressions and records their request. Returns the ID of each one that ended exemptions, with how many it
+    /// ended.
+    fn add_suppressions(
         &self,
-        new: Vec<(EntryName, Suppression)>,
-        answered: Answered,
-        rules: Rules,
+        new: Vec<(SuppressionKey, Suppression)>,
+        applied: AppliedRequest,
+        rules: ApplyRules,
         tx: &mut Transition<'_>,
-    ) -> Result<Vec<(RequestId, u64)>, Stop> {
+    ) -> Result<Vec<(RequestId, u64)>, ApplyError> {
         let loaded = self.loaded()?;
-        let mut draft = self.draft(tx).bundling(rules >= Rules::Level4);
-        let mut ending = Ending::default();
-        for (name, mut suppression) in new {
+        let mut writer = self.writer(tx).with_bundling(rules >= ApplyRules::Level4);
+        let mut ended = EndedExemptions::default();
+        for (entry_key, mut suppression) in new {
             // Replicas of an earlier release drop the field.
-            suppression.requested_ms = suppression.requested_ms.filter(|_| rules >= Rules::Level5);
-            if rules >= Rules::Level4 {
-                ending.end(&loaded, name, &suppression, &mut draft)?;
+            suppression.requested_ms = suppression.requested_ms.filter(|_| rules >= ApplyRules::Level5);
+            if rules >= ApplyRules::Level4 {
+                ended.apply_opt_out(&loaded, entry_key, &suppression, &mut writer)?;
             }
-            draft.list(name, suppression);
+            writer.add_suppression(entry_key, suppression);
         }
-        self.remember(answered, draft.tx());
-        self.commit(draft)?;
-        Ok(ending.ended)
+        self.record_request(applied, writer.tx());
+        self.commit(writer)?;
+        Ok(ended.counts)
     }
 }
 
-/// How much room there is for what a command adds, what it has added before included.
+/// Enforces the per-number entry limits, counting both stored entries and the command's additions so far.
 #[derive(Default)]
-pub(super) struct Room {
-    in_registry: BTreeMap<Owned, usize>,
-    of_number: BTreeMap<PhoneNumber, usize>,
+pub(super) struct EntryQuota {
+    per_registry: BTreeMap<Target, usize>,
+    per_number: BTreeMap<PhoneNumber, usize>,
 }
 
-// === impl Room ===
+// === impl EntryQuota ===
 
-impl Room {
-    /// Takes room for a suppression, or refuses it.
-    fn take(&mut self, loaded: &Loaded, name: EntryName) -> Result<(), Stop> {
-        let owned = (name.number, name.registry, name.tenant);
-        let stored = || loaded.suppressions(name.number, name.tenant, Some(name.registry)).len();
-        take_one(self.in_registry.entry(owned).or_insert_with(stored), MAX_ENTRIES)?;
-        self.take_standing(loaded, name.number)
+impl EntryQuota {
+    /// Counts a new suppression against both limits, or rejects it.
+    fn reserve_suppression(&mut self, loaded: &LoadedState, entry_key: SuppressionKey) -> Result<(), ApplyError> {
+        let target = (entry_key.number, entry_key.registry, entry_key.tenant);
+        let stored = || loaded.suppressions(entry_key.number, entry_key.tenant, Some(entry_key.registry)).len();
+        try_increment(self.per_registry.entry(target).or_insert_with(stored), MAX_TENANT_ENTRIES)?;
+        self.reserve_entry(loaded, entry_key.number)
     }
 
-    /// Takes room for anything that stands for a number, or refuses it.
-    pub(super) fn take_standing(&mut self, loaded: &Loaded, number: PhoneNumber) -> Result<(), Stop> {
-        take_one(self.of_number.entry(number).or_insert_with(|| loaded.names(number).len()), MAX_STANDING)
+    /// Counts a new suppression or exemption against the number's limit across all tenants, or rejects it.
+    pub(super) fn reserve_entry(&mut self, loaded: &LoadedState, number: PhoneNumber) -> Result<(), ApplyError> {
+        try_increment(
+            self.per_number.entry(number).or_insert_with(|| loaded.active_keys(number).len()),
+            MAX_ENTRIES_PER_NUMBER,
+        )
     }
 }
 
-/// Counts one more, unless the limit is reached.
-pub(super) fn take_one(so_far: &mut usize, limit: usize) -> Result<(), Stop> {
-    if *so_far >= limit {
+/// Increments `count`, or rejects the command if it has reached `limit`.
+pub(super) fn try_increment(count: &mut usize, limit: usize) -> Result<(), ApplyError> {
+    if *count >= limit {
         let limit = u32::try_from(limit).expect("a small constant");
-        return Err(ShardRefusal::TooManyEntries(limit).into());
+        return Err(ShardRejection::TooManyEntries(limit).into());
     }
-    *so_far += 1;
+    *count += 1;
     Ok(())
 }
 
-/// The suppressions that stand for a number in a registry: at most [`MAX_ENTRIES`].
-fn standing(loaded: &Loaded, (number, registry, tenant): Owned) -> Result<Vec<(EntryName, Suppression)>, ShardError> {
-    let whole = |name: EntryName| {
-        let suppression = read_entry(&loaded.state, name)?.ok_or(ShardError::Index)?;
-        Ok((name, suppression))
+/// A tenant's active suppressions for a number in a registry: at most [`MAX_TENANT_ENTRIES`].
+fn active_suppressions(
+    loaded: &LoadedState,
+    (number, registry, tenant): Target,
+) -> Result<Vec<(SuppressionKey, Suppression)>, ShardError> {
+    let load = |entry_key: SuppressionKey| {
+        let suppression = read_suppression(&loaded.state, entry_key)?.ok_or(ShardError::Inconsistent)?;
+        Ok((entry_key, suppression))
     };
-    loaded.suppressions(number, tenant, Some(registry)).into_iter().map(whole).collect()
+    loaded.suppressions(number, tenant, Some(registry)).into_iter().map(load).collect()
 }

@@ -1,4 +1,5 @@
-//! The sweep: ends what ends by itself, once a majority of the shard's clocks say that its time has come.
+//! Applies the expiry sweep, which ends suppressions and exemptions that have expired by the clocks of a majority of
+//! the shard's replicas.
 
 use std::ops::ControlFlow;
 
@@ -6,60 +7,63 @@ use dnc_consensus::Transition;
 use dnc_core::command::{MAX_SWEEP, ShardReply};
 use dnc_core::suppression::Removal;
 
-use super::{Done, Rules};
-use crate::shard::keys::{self, LiveKey};
-use crate::shard::records::{Kept, read, read_entry};
+use super::{ApplyResult, ApplyRules};
+use crate::shard::keys::{self, EntryKey};
+use crate::shard::records::{StoredExemption, read, read_suppression};
 use crate::shard::{Shard, scan_from};
 
-/// Why an entry ended that ended by itself.
-const EXPIRED: &str = "expired";
+/// The removal reason of an expired entry.
+const EXPIRED_REASON: &str = "expired";
 
 impl Shard {
-    pub(super) fn sweep(&self, now_ms: u64, limit: u32, rules: Rules, tx: &mut Transition<'_>) -> Done {
+    pub(super) fn sweep(&self, now_ms: u64, limit: u32, rules: ApplyRules, tx: &mut Transition<'_>) -> ApplyResult {
         let limit = limit.clamp(1, MAX_SWEEP) as usize;
-        if rules >= Rules::Level4
-            && let Some(ended) = self.settle(limit, tx)?
+        if rules >= ApplyRules::Level4
+            && let Some(ended) = self.reconcile_exemptions(limit, tx)?
         {
             return Ok(ShardReply::Swept { ended, more: true });
         }
-        let mut due = Vec::new();
+        let mut expired = Vec::new();
         let mut more = false;
-        scan_from(tx.state(), &[keys::DUE], &[keys::DUE], |key, _| {
-            let (end, what) = LiveKey::parse_due(key)?;
-            if end > now_ms {
+        scan_from(tx.state(), &[keys::BY_EXPIRY], &[keys::BY_EXPIRY], |key, _| {
+            let (expires_ms, entry) = EntryKey::parse_expiry_key(key)?;
+            if expires_ms > now_ms {
                 return Ok(ControlFlow::Break(()));
             }
-            if due.len() == limit {
+            if expired.len() == limit {
                 more = true;
                 return Ok(ControlFlow::Break(()));
             }
-            due.push((end, what));
+            expired.push((expires_ms, entry));
             Ok(ControlFlow::Continue(()))
         })?;
         let removal =
-            Removal { request: None, reason: EXPIRED.to_owned(), removed_by: String::new(), removed_ms: now_ms };
+            Removal { request: None, reason: EXPIRED_REASON.to_owned(), removed_by: String::new(), removed_ms: now_ms };
         let mut ended = 0;
-        let mut draft = self.draft(tx);
-        for (end, what) in due {
-            match what {
-                LiveKey::Suppression(name) => match read_entry(draft.state(), name)? {
+        let mut writer = self.writer(tx);
+        for (expires_ms, entry) in expired {
+            match entry {
+                EntryKey::Suppression(entry_key) => match read_suppression(writer.state(), entry_key)? {
                     Some(suppression) => {
-                        draft.remove(name, suppression, removal.clone())?;
+                        writer.remove_suppression(entry_key, suppression, removal.clone())?;
                         ended += 1;
                     }
-                    None => draft.tx().delete(&name.due(end)),
+                    None => writer.tx().delete(&entry_key.expiry_key(expires_ms)),
                 },
-                LiveKey::Exemption(name) => match read::<Kept>(draft.state(), &name.whole())? {
-                    Some((exemption, None)) => {
-                        draft.end(name, exemption, removal.clone());
-                        ended += 1;
+                EntryKey::Exemption(entry_key) => {
+                    match read::<StoredExemption>(writer.state(), &entry_key.record_key())? {
+                        Some((exemption, None)) => {
+                            writer.end_exemption(entry_key, exemption, removal.clone());
+                            ended += 1;
+                        }
+                        // An ended entry should already be gone from the expiry index, but a stale key must not block the
+                        // sweep forever.
+                        Some((_, Some(_))) | None => writer.tx().delete(&entry_key.expiry_key(expires_ms)),
                     }
-                    // What has ended already leaves the index with it; a key that stayed must not stop the sweep for good.
-                    Some((_, Some(_))) | None => draft.tx().delete(&name.due(end)),
-                },
+                }
             }
         }
-        self.commit(draft)?;
+        self.commit(writer)?;
         Ok(ShardReply::Swept { ended, more })
     }
 }

@@ -1,65 +1,65 @@
-//! The parts of keys: put together, and read.
+//! Encodes and decodes the fields of storage keys.
 
 use dnc_core::ids::{RegistryId, RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
 
-use super::{EXEMPTED, EntryName, ExemptionName, LiveKey, SUPPRESSED};
+use super::{EXEMPTION_TAG, EntryKey, ExemptionKey, SUPPRESSION_TAG, SuppressionKey};
 use crate::shard::ShardError;
 
-/// A key being put together.
-pub struct Key(pub Vec<u8>);
+/// Builds a key from big-endian fields.
+pub struct KeyBuilder(pub Vec<u8>);
 
-/// Reads the parts of a key.
-pub struct Reader<'a> {
+/// Reads the fields of a key in order.
+pub struct KeyReader<'a> {
     key: &'a [u8],
-    at: usize,
+    offset: usize,
 }
 
-// === impl Key ===
+// === impl KeyBuilder ===
 
-impl Key {
-    pub fn of(table: u8) -> Key {
+impl KeyBuilder {
+    pub fn new(table: u8) -> KeyBuilder {
         let mut key = Vec::with_capacity(64);
         key.push(table);
-        Key(key)
+        KeyBuilder(key)
     }
 
-    pub fn byte(mut self, value: u8) -> Key {
+    pub fn byte(mut self, value: u8) -> KeyBuilder {
         self.0.push(value);
         self
     }
 
-    pub fn u32(mut self, value: u32) -> Key {
+    pub fn u32(mut self, value: u32) -> KeyBuilder {
         self.0.extend_from_slice(&value.to_be_bytes());
         self
     }
 
-    pub fn u64(mut self, value: u64) -> Key {
+    pub fn u64(mut self, value: u64) -> KeyBuilder {
         self.0.extend_from_slice(&value.to_be_bytes());
         self
     }
 
-    pub fn u128(mut self, value: u128) -> Key {
+    pub fn u128(mut self, value: u128) -> KeyBuilder {
         self.0.extend_from_slice(&value.to_be_bytes());
         self
     }
 
-    pub fn number(self, number: PhoneNumber) -> Key {
+    pub fn number(self, number: PhoneNumber) -> KeyBuilder {
         self.u64(number.to_u64())
     }
 }
 
-// === impl Reader ===
+// === impl KeyReader ===
 
-impl<'a> Reader<'a> {
-    pub fn new(key: &'a [u8], at: usize) -> Reader<'a> {
-        Reader { key, at }
+impl<'a> KeyReader<'a> {
+    pub fn new(key: &'a [u8], offset: usize) -> KeyReader<'a> {
+        KeyReader { key, offset }
     }
 
     fn take<const N: usize>(&mut self) -> Result<[u8; N], ShardError> {
         let malformed = ShardError::Key(self.key.len());
-        let part = self.key.get(self.at..).and_then(|rest| rest.first_chunk::<N>()).ok_or(malformed)?;
-        self.at += N;
+        let part = self.key.get(self.offset..).and_then(|rest| rest.first_chunk::<N>()).ok_or(malformed)?;
+        self.offset += N;
         Ok(*part)
     }
 
@@ -79,24 +79,24 @@ impl<'a> Reader<'a> {
         PhoneNumber::from_u64(self.u64()?).map_err(|_| ShardError::Key(self.key.len()))
     }
 
-    pub fn standing(&mut self) -> Result<LiveKey, ShardError> {
+    pub fn entry_key(&mut self) -> Result<EntryKey, ShardError> {
         let number = self.number()?;
-        let standing = match self.take()? {
-            [SUPPRESSED] => {
+        let entry_key = match self.take()? {
+            [SUPPRESSION_TAG] => {
                 let (registry, tenant) = (RegistryId(self.u32()?), TenantId(self.u32()?));
-                LiveKey::Suppression(EntryName { number, registry, tenant, id: RequestId(self.u128()?) })
+                EntryKey::Suppression(SuppressionKey { number, registry, tenant, id: RequestId(self.u128()?) })
             }
-            [EXEMPTED] => {
+            [EXEMPTION_TAG] => {
                 let tenant = TenantId(self.u32()?);
-                LiveKey::Exemption(ExemptionName { number, tenant, id: RequestId(self.u128()?) })
+                EntryKey::Exemption(ExemptionKey { number, tenant, id: RequestId(self.u128()?) })
             }
             _ => return Err(ShardError::Key(self.key.len())),
         };
-        self.end()?;
-        Ok(standing)
+        self.expect_end()?;
+        Ok(entry_key)
     }
 
-    pub fn end(&self) -> Result<(), ShardError> {
-        if self.at == self.key.len() { Ok(()) } else { Err(ShardError::Key(self.key.len())) }
+    pub fn expect_end(&self) -> Result<(), ShardError> {
+        if self.offset == self.key.len() { Ok(()) } else { Err(ShardError::Key(self.key.len())) }
     }
 }

@@ -1,7 +1,8 @@
-//! The versions of bulk registries in one shard: those being staged, and those resident.
+//! The in-memory versions of imported lists in one shard. A version is *staged* while it is imported, *sealed* once it
+//! is complete, and *resident* while it is loaded for checks.
 //!
-//! What is on disk decides; this is its picture in memory. A sealed version that no check needs is
-//! let go from memory and read again when it is wanted.
+//! The data on disk is authoritative. A sealed version that no check needs is evicted from memory and reloaded on
+//! demand.
 
 mod read;
 
@@ -10,58 +11,58 @@ use std::sync::Arc;
 
 use dnc_consensus::Keyspace;
 use dnc_core::block::{Block, BlockId};
-use dnc_core::codec::{self, Stored};
-use dnc_core::command::Seal;
+use dnc_core::codec::{self, StoredType};
+use dnc_core::command::SealSummary;
 use dnc_core::ids::{RegistryId, VersionId};
 use dnc_core::view::View;
 use dnc_planted::Bug;
 use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
 
-pub use self::read::reads_back;
+pub use self::read::is_reloadable;
 use self::read::{Content, read_sealed, read_versions};
-use super::resident::Resident;
+use super::resident::ResidentVersion;
 use super::stage::Blocks;
 use super::{ShardError, keys, records, scan};
 
-/// A version of a registry.
-pub type Key = (RegistryId, VersionId);
+/// Identifies a version of a registry.
+pub type VersionKey = (RegistryId, VersionId);
 
-/// How far a version has come, as the keyspace has it.
+/// The stored metadata of a version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Mark {
-    /// The versions that it was made from, newest first.
+pub struct VersionMeta {
+    /// The versions that this one derives from, newest first.
     pub ancestry: Vec<VersionId>,
-    /// How far.
-    pub state: MarkState,
+    /// The version's lifecycle state.
+    pub state: VersionPhase,
 }
 
-impl Stored for Mark {
-    type Codec3 = Mark;
+impl StoredType for VersionMeta {
+    type Codec3 = VersionMeta;
 }
 
-/// How far a version has come in this shard.
+/// The lifecycle state of a version in this shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum MarkState {
-    /// Takes runs.
+pub enum VersionPhase {
+    /// Accepts more blocks.
     Staging,
     /// Complete.
-    Sealed(Seal),
-    /// Given up; its blocks may be deleted.
+    Sealed(SealSummary),
+    /// Discarded. Its blocks may be deleted.
     Dropped,
 }
 
 /// Which sealed versions must be resident.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum Wanted {
-    /// Nobody has said yet: all of them.
+pub enum WantedVersions {
+    /// All versions. This is the default until a set is specified.
     #[default]
     All,
-    /// These, and those that the catalog does not know as sealed.
-    These {
-        /// Versions that a check may ask for.
-        asked: BTreeSet<(RegistryId, VersionId)>,
-        /// Versions that were sealed once, and that nobody needs to be resident now.
+    /// The `required` versions, and any that the catalog does not know to be sealed.
+    Selected {
+        /// Versions that a check may need.
+        required: BTreeSet<(RegistryId, VersionId)>,
+        /// Versions that were sealed but need not be resident now.
         idle: BTreeSet<(RegistryId, VersionId)>,
     },
 }
@@ -74,30 +75,29 @@ pub struct Versions {
 
 #[derive(Default)]
 struct Inner {
-    staging: HashMap<Key, Arc<Blocks>>,
-    resident: HashMap<Key, Arc<Resident>>,
-    /// What was read last to compare a load with, and is not resident.
-    base: Option<(Key, Arc<Resident>)>,
-    wanted: Wanted,
-    /// Whether something that is wanted could not be read back: the next wish is tried even if it is the same.
-    lacking: bool,
-    /// The residents of views that were asked for lately, by the view's revision.
-    prepared: Vec<(u64, Prepared)>,
+    staging: HashMap<VersionKey, Arc<Blocks>>,
+    resident: HashMap<VersionKey, Arc<ResidentVersion>>,
+    /// The non-resident version most recently loaded as the base of an import.
+    base: Option<(VersionKey, Arc<ResidentVersion>)>,
+    wanted: WantedVersions,
+    /// Whether a wanted version may not be loaded. If so, the next `set_wanted` retries even if the set is unchanged.
+    incomplete: bool,
+    /// The resolved versions of recently used views (sets of active versions), by view revision.
+    view_cache: Vec<(u64, ViewVersions)>,
 }
 
-/// The residents that a view needs, looked up once.
-pub type Prepared = Arc<Vec<(RegistryId, Arc<Resident>)>>;
+/// The resident versions that a view needs.
+pub type ViewVersions = Arc<Vec<(RegistryId, Arc<ResidentVersion>)>>;
 
-/// Views kept prepared.
-const MAX_PREPARED: usize = 4;
+const MAX_CACHED_VIEWS: usize = 4;
 
-// === impl Wanted ===
+// === impl WantedVersions ===
 
-impl Wanted {
-    fn includes(&self, key: &Key) -> bool {
+impl WantedVersions {
+    fn includes(&self, key: &VersionKey) -> bool {
         match self {
-            Wanted::All => true,
-            Wanted::These { asked, idle } => asked.contains(key) || !idle.contains(key),
+            WantedVersions::All => true,
+            WantedVersions::Selected { required, idle } => required.contains(key) || !idle.contains(key),
         }
     }
 }
@@ -105,21 +105,21 @@ impl Wanted {
 // === impl Versions ===
 
 impl Versions {
-    /// Reads everything that is wanted from the keyspace, and forgets what was there before.
+    /// Replaces the in-memory state with the staged and wanted versions in `state`.
     pub fn load(&self, state: &Keyspace) -> Result<(), ShardError> {
         let wanted = self.inner.read().wanted.clone();
         let mut staging = HashMap::new();
         let mut resident = HashMap::new();
-        for (registry, marks) in all_marks(state)? {
-            let sought = marks.into_iter().filter(|(version, mark)| match mark.state {
-                MarkState::Staging => true,
-                MarkState::Sealed(_) => wanted.includes(&(registry, *version)),
-                MarkState::Dropped => false,
+        for (registry, metas) in all_metas(state)? {
+            let to_load = metas.into_iter().filter(|(version, meta)| match meta.state {
+                VersionPhase::Staging => true,
+                VersionPhase::Sealed(_) => wanted.includes(&(registry, *version)),
+                VersionPhase::Dropped => false,
             });
-            for (version, content) in read_versions(state, registry, sought.collect())? {
+            for (version, content) in read_versions(state, registry, to_load.collect())? {
                 match content {
                     Content::Staged(blocks) => drop(staging.insert((registry, version), Arc::new(blocks))),
-                    Content::Sealed(read) => drop(resident.insert((registry, version), Arc::new(read))),
+                    Content::Sealed(loaded) => drop(resident.insert((registry, version), Arc::new(loaded))),
                 }
             }
         }
@@ -127,132 +127,135 @@ impl Versions {
         inner.staging = staging;
         inner.resident = resident;
         inner.base = None;
-        inner.prepared.clear();
-        // Somebody may have wished for something else meanwhile.
-        inner.lacking |= inner.wanted != wanted;
+        inner.view_cache.clear();
+        // The wanted set may have changed during the load.
+        inner.incomplete |= inner.wanted != wanted;
         Ok(())
     }
 
-    /// A resident version.
-    pub fn resident(&self, key: Key) -> Option<Arc<Resident>> {
+    /// Returns a version if it is resident.
+    pub fn resident(&self, key: VersionKey) -> Option<Arc<ResidentVersion>> {
         self.inner.read().resident.get(&key).cloned()
     }
 
-    /// A sealed version's content for comparing with: from memory, or read from the keyspace.
-    pub fn content(&self, state: &Keyspace, key: Key) -> Result<Arc<Resident>, ShardError> {
+    /// Returns a sealed version's content, from memory or else from disk.
+    pub fn content(&self, state: &Keyspace, key: VersionKey) -> Result<Arc<ResidentVersion>, ShardError> {
         {
             let inner = self.inner.read();
-            let base = inner.base.as_ref().filter(|(of, _)| *of == key).map(|(_, base)| base);
-            if let Some(known) = inner.resident.get(&key).or(base) {
-                return Ok(known.clone());
+            let base = inner.base.as_ref().filter(|(base_key, _)| *base_key == key).map(|(_, base)| base);
+            if let Some(cached) = inner.resident.get(&key).or(base) {
+                return Ok(cached.clone());
             }
         }
-        match read_mark(state, key)? {
-            Some(Mark { ancestry, state: MarkState::Sealed(seal) }) => {
-                let read = Arc::new(read_sealed(state, key, &ancestry, seal)?);
-                self.inner.write().base = Some((key, read.clone()));
-                Ok(read)
+        match read_meta(state, key)? {
+            Some(VersionMeta { ancestry, state: VersionPhase::Sealed(seal) }) => {
+                let loaded = Arc::new(read_sealed(state, key, &ancestry, seal)?);
+                self.inner.write().base = Some((key, loaded.clone()));
+                Ok(loaded)
             }
             _ => Err(ShardError::NotSealed(key.0, key.1)),
         }
     }
 
-    /// Notes what changed of a version being staged, and what is as the parent has it.
-    pub fn staged(&self, key: Key, differs: Vec<(BlockId, Block)>, same: &[BlockId]) {
+    /// Updates a staged version: stores the `changed` blocks, and removes those that now equal the parent's.
+    pub fn update_staged(&self, key: VersionKey, changed: Vec<(BlockId, Block)>, unchanged: &[BlockId]) {
         let mut inner = self.inner.write();
         let blocks = Arc::make_mut(inner.staging.entry(key).or_default());
-        blocks.extend(differs);
-        for id in same {
+        blocks.extend(changed);
+        for id in unchanged {
             blocks.remove(id);
         }
     }
 
-    /// Blocks in which a version being staged differs from its parent. To be let go before the next change.
-    pub fn staging(&self, key: Key) -> Arc<Blocks> {
+    /// The blocks in which a staged version differs from its parent. Drop the `Arc` before the next update, which would
+    /// otherwise copy the map.
+    pub fn staged_blocks(&self, key: VersionKey) -> Arc<Blocks> {
         self.inner.read().staging.get(&key).cloned().unwrap_or_default()
     }
 
-    /// A version is complete: it answers from now on.
-    pub fn sealed(&self, key: Key, resident: Arc<Resident>) {
+    /// Makes a newly sealed version available to checks.
+    pub fn insert_sealed(&self, key: VersionKey, resident: Arc<ResidentVersion>) {
         let mut inner = self.inner.write();
         inner.staging.remove(&key);
         inner.resident.insert(key, resident);
         inner.base = None;
-        inner.prepared.clear();
+        inner.view_cache.clear();
     }
 
-    /// A version was given up.
-    pub fn dropped(&self, key: Key) {
+    /// Removes a dropped version from memory.
+    pub fn remove(&self, key: VersionKey) {
         let mut inner = self.inner.write();
         inner.staging.remove(&key);
         inner.resident.remove(&key);
         inner.base = None;
-        inner.prepared.clear();
+        inner.view_cache.clear();
     }
 
-    /// The residents that a view needs; `None` if one of them is not here.
-    pub fn prepared(&self, view: &View) -> Option<Prepared> {
+    /// Returns the versions that `view` needs, or `None` if any of them is not resident.
+    pub fn for_view(&self, view: &View) -> Option<ViewVersions> {
         {
             let inner = self.inner.read();
-            if let Some((_, ready)) = inner.prepared.iter().find(|(r, _)| *r == view.revision) {
-                return Some(ready.clone());
+            if let Some((_, versions)) = inner.view_cache.iter().find(|(r, _)| *r == view.revision) {
+                return Some(versions.clone());
             }
         }
         let mut inner = self.inner.write();
-        let is_here = |key: &Key| inner.resident.contains_key(key) || !dnc_planted::is(Bug::AnswerWithoutVersion);
-        let ready: Option<Vec<_>> =
-            view.versions().filter(is_here).map(|key| Some((key.0, inner.resident.get(&key)?.clone()))).collect();
-        let ready = Arc::new(ready?);
-        if inner.prepared.len() >= MAX_PREPARED {
-            inner.prepared.remove(0);
+        let is_included =
+            |key: &VersionKey| inner.resident.contains_key(key) || !dnc_planted::is(Bug::AnswerWithoutVersion);
+        let versions: Option<Vec<_>> =
+            view.versions().filter(is_included).map(|key| Some((key.0, inner.resident.get(&key)?.clone()))).collect();
+        let versions = Arc::new(versions?);
+        if inner.view_cache.len() >= MAX_CACHED_VIEWS {
+            inner.view_cache.remove(0);
         }
-        inner.prepared.push((view.revision, ready.clone()));
-        Some(ready)
+        inner.view_cache.push((view.revision, versions.clone()));
+        Some(versions)
     }
 
-    /// Says which sealed versions are wanted: lets go of others, and reads those that are missing.
-    pub fn want(&self, state: Option<&Keyspace>, wanted: Wanted) -> Result<(), ShardError> {
+    /// Sets the wanted versions, evicts the others and loads the missing ones.
+    pub fn set_wanted(&self, state: Option<&Keyspace>, wanted: WantedVersions) -> Result<(), ShardError> {
         {
             let mut inner = self.inner.write();
-            if inner.wanted == wanted && !inner.lacking {
+            if inner.wanted == wanted && !inner.incomplete {
                 return Ok(());
             }
             inner.resident.retain(|key, _| wanted.includes(key));
-            inner.prepared.clear();
+            inner.view_cache.clear();
             inner.wanted = wanted.clone();
-            inner.lacking = state.is_some();
+            inner.incomplete = state.is_some();
         }
         let Some(state) = state else {
             return Ok(());
         };
-        let mut failed = None;
-        for (registry, marks) in all_marks(state)? {
-            let missing = marks.into_iter().filter(|(version, mark)| {
+        let mut first_error = None;
+        for (registry, metas) in all_metas(state)? {
+            let missing = metas.into_iter().filter(|(version, meta)| {
                 let key = (registry, *version);
-                matches!(mark.state, MarkState::Sealed(_)) && wanted.includes(&key) && self.resident(key).is_none()
+                matches!(meta.state, VersionPhase::Sealed(_)) && wanted.includes(&key) && self.resident(key).is_none()
             });
             match read_versions(state, registry, missing.collect()) {
-                Ok(read) => {
-                    for (version, content) in read {
-                        if let Content::Sealed(read) = content {
-                            self.inner.write().resident.entry((registry, version)).or_insert_with(|| Arc::new(read));
+                Ok(loaded) => {
+                    for (version, content) in loaded {
+                        if let Content::Sealed(loaded) = content {
+                            self.inner.write().resident.entry((registry, version)).or_insert_with(|| Arc::new(loaded));
                         }
                     }
                 }
-                // The log goes on meanwhile: what was given up while it was read is not damaged, and is not looked for the next time.
-                Err(error) => failed = failed.or(Some(error)),
+                // The log is applied concurrently. A version that was dropped during the read is not corrupt, and the
+                // next attempt skips it.
+                Err(error) => first_error = first_error.or(Some(error)),
             }
         }
-        match failed {
+        match first_error {
             None => {
-                self.inner.write().lacking = false;
+                self.inner.write().incomplete = false;
                 Ok(())
             }
             Some(error) => Err(error),
         }
     }
 
-    /// What is resident: blocks, their bytes, and numbers. What versions share counts once for each.
+    /// The blocks, bytes and numbers of all resident versions. Shared blocks count once per version.
     pub fn size(&self) -> (u64, u64, u64) {
         let inner = self.inner.read();
         inner.resident.values().fold((0, 0, 0), |(blocks, bytes, numbers), resident| {
@@ -261,27 +264,27 @@ impl Versions {
     }
 }
 
-/// A version's mark.
-pub fn read_mark(state: &Keyspace, key: Key) -> Result<Option<Mark>, ShardError> {
+/// Reads a version's metadata.
+pub fn read_meta(state: &Keyspace, key: VersionKey) -> Result<Option<VersionMeta>, ShardError> {
     records::read(state, &keys::version(key.0, key.1))
 }
 
-/// The versions of a registry, ascending.
-pub fn marks_of(state: &Keyspace, registry: RegistryId) -> Result<Vec<(VersionId, Mark)>, ShardError> {
-    let mut marks = Vec::new();
+/// Reads the metadata of a registry's versions, in ascending order.
+pub fn registry_metas(state: &Keyspace, registry: RegistryId) -> Result<Vec<(VersionId, VersionMeta)>, ShardError> {
+    let mut metas = Vec::new();
     scan(state, &keys::versions(registry), |key, value| {
-        marks.push((keys::parse_version(key)?.1, codec::open(value)?));
+        metas.push((keys::parse_version(key)?.1, codec::decode_stored(value)?));
         Ok(())
     })?;
-    Ok(marks)
+    Ok(metas)
 }
 
-fn all_marks(state: &Keyspace) -> Result<BTreeMap<RegistryId, Vec<(VersionId, Mark)>>, ShardError> {
-    let mut marks: BTreeMap<RegistryId, Vec<(VersionId, Mark)>> = BTreeMap::new();
+fn all_metas(state: &Keyspace) -> Result<BTreeMap<RegistryId, Vec<(VersionId, VersionMeta)>>, ShardError> {
+    let mut metas: BTreeMap<RegistryId, Vec<(VersionId, VersionMeta)>> = BTreeMap::new();
     scan(state, &[keys::VERSION], |key, value| {
         let (registry, version) = keys::parse_version(key)?;
-        marks.entry(registry).or_default().push((version, codec::open(value)?));
+        metas.entry(registry).or_default().push((version, codec::decode_stored(value)?));
         Ok(())
     })?;
-    Ok(marks)
+    Ok(metas)
 }

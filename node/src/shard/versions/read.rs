@@ -1,139 +1,155 @@
-//! Reading versions back from the keyspace.
+//! Loads list versions from disk. A version stores only its changed blocks and inherits the rest from its ancestors.
+//! Its *seal* is its checksum and count of numbers.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use dnc_consensus::Keyspace;
 use dnc_core::block::{Block, BlockId};
-use dnc_core::command::Seal;
+use dnc_core::command::SealSummary;
 use dnc_core::ids::{RegistryId, VersionId};
 
-use super::{Key, Mark, MarkState, read_mark};
-use crate::shard::prune::line;
-use crate::shard::resident::Resident;
+use super::{VersionKey, VersionMeta, VersionPhase, read_meta};
+use crate::shard::prune::lineage;
+use crate::shard::resident::ResidentVersion;
 use crate::shard::stage::Blocks;
 use crate::shard::{ShardError, keys, scan, scan_from};
 
-/// What is stored of a version.
+/// The loaded content of a version.
 pub enum Content {
-    /// The blocks that were staged.
+    /// Only the blocks staged so far.
     Staged(Blocks),
-    /// All of it.
-    Sealed(Resident),
+    /// The complete version, including inherited blocks.
+    Sealed(ResidentVersion),
 }
 
 /// A version that is being read.
-struct Reading {
+struct VersionLoader {
     version: VersionId,
-    state: MarkState,
-    /// Whose blocks it is made of: of a version being staged its own alone.
-    line: BTreeSet<VersionId>,
+    state: VersionPhase,
+    /// The versions that supply blocks. For a staged version, this is only itself.
+    lineage: BTreeSet<VersionId>,
     blocks: Vec<(BlockId, Block)>,
 }
 
-/// Reads versions of a registry, all in one go, so that they share the blocks that they have in
-/// common. Anything but what was sealed is an error: a list with a block missing would answer CLEAR.
+/// Loads several versions of a registry in one scan, so that they share their common blocks in memory. A version that
+/// does not match its seal is an error, because a missing block would make listed numbers CLEAR.
 pub fn read_versions(
     state: &Keyspace,
     registry: RegistryId,
-    sought: Vec<(VersionId, Mark)>,
+    versions: Vec<(VersionId, VersionMeta)>,
 ) -> Result<Vec<(VersionId, Content)>, ShardError> {
-    let mut readings: Vec<Reading> = sought
+    let mut loaders: Vec<VersionLoader> = versions
         .into_iter()
-        .map(|(version, mark)| {
-            let ancestry: &[VersionId] = if mark.state == MarkState::Staging { &[] } else { &mark.ancestry };
-            Reading { version, state: mark.state, line: line(version, ancestry), blocks: Vec::new() }
+        .map(|(version, meta)| {
+            let ancestry: &[VersionId] = if meta.state == VersionPhase::Staging { &[] } else { &meta.ancestry };
+            VersionLoader { version, state: meta.state, lineage: lineage(version, ancestry), blocks: Vec::new() }
         })
         .collect();
-    read_into(state, registry, &mut readings)?;
-    readings
+    read_into(state, registry, &mut loaders)?;
+    loaders
         .into_iter()
-        .map(|reading| {
-            let Reading { version, state, blocks, .. } = reading;
+        .map(|loader| {
+            let VersionLoader { version, state, blocks, .. } = loader;
             let content = match state {
-                MarkState::Sealed(seal) => {
-                    let resident = Resident::new(blocks);
+                VersionPhase::Sealed(seal) => {
+                    let resident = ResidentVersion::new(blocks);
                     if resident.seal() != seal {
                         return Err(ShardError::Checksum(registry, version));
                     }
                     Content::Sealed(resident)
                 }
-                MarkState::Staging | MarkState::Dropped => Content::Staged(blocks.into_iter().collect()),
+                VersionPhase::Staging | VersionPhase::Dropped => Content::Staged(blocks.into_iter().collect()),
             };
             Ok((version, content))
         })
         .collect()
 }
 
-/// Of each block what the newest version of each line wrote.
-fn read_into(state: &Keyspace, registry: RegistryId, readings: &mut [Reading]) -> Result<(), ShardError> {
-    if readings.is_empty() {
+/// For each loader, reads the newest copy of every block in its lineage.
+fn read_into(state: &Keyspace, registry: RegistryId, loaders: &mut [VersionLoader]) -> Result<(), ShardError> {
+    if loaders.is_empty() {
         return Ok(());
     }
-    // Keys are ordered by block and then by version, so a later one of a line takes the place of an earlier one.
-    scan(state, &keys::blocks(registry), |stored, value| {
-        let (id, version) = keys::parse_block(stored)?;
-        let mut read = None;
-        for reading in readings.iter_mut().filter(|reading| reading.line.contains(&version)) {
-            let block = match &read {
+    // Keys are ordered by block and then by version, so a later copy replaces an earlier one.
+    scan(state, &keys::blocks(registry), |block_key, value| {
+        let (id, version) = keys::parse_block(block_key)?;
+        let mut decoded = None;
+        for loader in loaders.iter_mut().filter(|loader| loader.lineage.contains(&version)) {
+            let block = match &decoded {
                 Some(block) => Block::clone(block),
-                None => read.insert(Block::from_bytes(value)?).clone(),
+                None => decoded.insert(Block::from_bytes(value)?).clone(),
             };
-            match reading.blocks.last_mut() {
+            match loader.blocks.last_mut() {
                 Some((last, older)) if *last == id => *older = block,
-                _ => reading.blocks.push((id, block)),
+                _ => loader.blocks.push((id, block)),
             }
         }
         Ok(())
     })
 }
 
-/// A sealed version's content.
-pub fn read_sealed(state: &Keyspace, key: Key, ancestry: &[VersionId], seal: Seal) -> Result<Resident, ShardError> {
-    let resident = read_line(state, key, ancestry)?;
+/// Loads a sealed version and verifies it against `seal`.
+pub fn read_sealed(
+    state: &Keyspace,
+    key: VersionKey,
+    ancestry: &[VersionId],
+    seal: SealSummary,
+) -> Result<ResidentVersion, ShardError> {
+    let resident = read_lineage(state, key, ancestry)?;
     if resident.seal() == seal { Ok(resident) } else { Err(ShardError::Checksum(key.0, key.1)) }
 }
 
-/// Whether a version whose staged blocks and parent make this up reads back as that.
+/// Whether loading a version from disk with `ancestry` would reproduce `seal`, which was computed from its parent and
+/// staged blocks.
 ///
-/// The blocks staged of it are stored with what is staged, and its parent read back when it was sealed. So nothing needs
-/// to be read, unless this ancestry leaves out a version from which the parent reads blocks. The catalog leaves out those
-/// of which it believes that no block is stored any more.
-pub fn reads_back(state: &Keyspace, key: Key, ancestry: &[VersionId], seal: Seal) -> Result<bool, ShardError> {
-    let left_out: BTreeSet<VersionId> = match ancestry.split_first() {
+/// Staged blocks are stored as they are staged, and the parent was verified when it was sealed. So nothing needs to be
+/// read, unless `ancestry` omits a version that supplies blocks to the parent. The catalog omits versions that it
+/// believes have no stored blocks.
+pub fn is_reloadable(
+    state: &Keyspace,
+    key: VersionKey,
+    ancestry: &[VersionId],
+    seal: SealSummary,
+) -> Result<bool, ShardError> {
+    let omitted: BTreeSet<VersionId> = match ancestry.split_first() {
         None => BTreeSet::new(),
-        Some((parent, before)) => match read_mark(state, (key.0, *parent))? {
-            Some(Mark { ancestry, state: MarkState::Sealed(_) }) => {
-                ancestry.into_iter().filter(|version| !before.contains(version)).collect()
+        Some((parent, older_ancestors)) => match read_meta(state, (key.0, *parent))? {
+            Some(VersionMeta { ancestry, state: VersionPhase::Sealed(_) }) => {
+                ancestry.into_iter().filter(|version| !older_ancestors.contains(version)).collect()
             }
             _ => return Ok(false),
         },
     };
-    if !holds_any(state, key.0, &left_out)? {
+    if !has_stored_blocks(state, key.0, &omitted)? {
         return Ok(true);
     }
-    Ok(read_line(state, key, ancestry)?.seal() == seal)
+    Ok(read_lineage(state, key, ancestry)?.seal() == seal)
 }
 
-/// Whether a block is stored of one of these versions.
-fn holds_any(state: &Keyspace, registry: RegistryId, versions: &BTreeSet<VersionId>) -> Result<bool, ShardError> {
+/// Whether any of `versions` has a stored block.
+fn has_stored_blocks(
+    state: &Keyspace,
+    registry: RegistryId,
+    versions: &BTreeSet<VersionId>,
+) -> Result<bool, ShardError> {
     let mut found = false;
     if versions.is_empty() {
         return Ok(found);
     }
-    let blocks = keys::blocks(registry);
-    scan_from(state, &blocks, &blocks, |stored, _| {
-        found = versions.contains(&keys::parse_block(stored)?.1);
+    let prefix = keys::blocks(registry);
+    scan_from(state, &prefix, &prefix, |block_key, _| {
+        found = versions.contains(&keys::parse_block(block_key)?.1);
         Ok(if found { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
     })?;
     Ok(found)
 }
 
-/// What is stored of a version and those that it was made from, sealed or not.
-fn read_line(state: &Keyspace, key: Key, ancestry: &[VersionId]) -> Result<Resident, ShardError> {
-    let line = line(key.1, ancestry);
-    let mut reading = [Reading { version: key.1, state: MarkState::Staging, line, blocks: Vec::new() }];
-    read_into(state, key.0, &mut reading)?;
-    let [Reading { blocks, .. }] = reading;
-    Ok(Resident::new(blocks))
+/// Loads a version from its own blocks and those of its ancestors, whether or not it is sealed.
+fn read_lineage(state: &Keyspace, key: VersionKey, ancestry: &[VersionId]) -> Result<ResidentVersion, ShardError> {
+    let lineage = lineage(key.1, ancestry);
+    let mut loader = [VersionLoader { version: key.1, state: VersionPhase::Staging, lineage, blocks: Vec::new() }];
+    read_into(state, key.0, &mut loader)?;
+    let [VersionLoader { blocks, .. }] = loader;
+    Ok(ResidentVersion::new(blocks))
 }

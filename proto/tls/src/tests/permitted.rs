@@ -1,33 +1,33 @@
 use super::*;
 use crate::Mode;
 
-/// A node that others may speak with in the clear.
-fn permitting(folder: &TempDir, ca: &Authority, name: &str) -> Tls {
-    let files = written(folder, name, &issue(ca, Role::Node, name, "127.0.0.1"), &[ca]);
-    Tls::open(files.into(), Mode::Permitted, &[Role::Node]).expect("good files")
+/// Returns the TLS configuration of a node that also permits plaintext.
+fn permissive_node(dir: &TempDir, ca: &Authority, name: &str) -> Tls {
+    let files = write_files(dir, name, &issue(ca, Role::Node, name, "127.0.0.1"), &[ca]);
+    Tls::open(files.into(), Mode::Permitted, &[Role::Node]).expect("valid TLS files")
 }
 
 #[tokio::test]
-async fn while_clear_connections_are_permitted_a_process_speaks_with_secured_and_clear_ones() {
-    let (folder, ca) = (TempDir::new().expect("a folder"), authority("one"));
-    let (both, secured) = (permitting(&folder, &ca, "both"), process(&folder, &ca, Role::Node, "secured"));
-    let address = serve(both.clone(), NODES).await;
-    assert_eq!(asked(&Tls::clear(), address, Role::Node).await.expect("an answer in the clear"), 2);
-    for tls in [&secured, &both] {
+async fn permitted_mode_works_with_tls_and_plaintext_peers() {
+    let (dir, ca) = (TempDir::new().expect("temp dir"), authority("one"));
+    let (permissive, strict) = (permissive_node(&dir, &ca, "both"), process_tls(&dir, &ca, Role::Node, "secured"));
+    let address = serve(permissive.clone(), NODE_PORT).await;
+    assert_eq!(round_trip(&Tls::plaintext(), address, Role::Node).await.expect("a plaintext response"), 2);
+    for tls in [&strict, &permissive] {
         let mut connection = tls.connect(&address.to_string(), Role::Node).await.expect("connected");
         assert!(connection.is_secured());
-        assert_eq!(exchange(&mut connection).await.expect("an answer"), 2);
+        assert_eq!(exchange(&mut connection).await.expect("a response"), 2);
     }
-    // Who shows a certificate is held against it all the same.
-    let stranger = process(&folder, &authority("one"), Role::Node, "stranger");
-    assert!(asked(&stranger, address, Role::Node).await.is_err());
+    // A peer that uses TLS still has its certificate verified.
+    let untrusted = process_tls(&dir, &authority("one"), Role::Node, "stranger");
+    assert!(round_trip(&untrusted, address, Role::Node).await.is_err());
 
-    let address = serve(Tls::clear(), NODES).await;
-    let mut connection = both.connect(&address.to_string(), Role::Node).await.expect("connected in the clear");
+    let address = serve(Tls::plaintext(), NODE_PORT).await;
+    let mut connection = permissive.connect(&address.to_string(), Role::Node).await.expect("connected in plaintext");
     assert!(!connection.is_secured() && connection.info().peer.is_none());
-    assert_eq!(exchange(&mut connection).await.expect("an answer"), 2);
-    assert!(asked(&secured, address, Role::Node).await.is_err(), "where TLS is required nothing is clear");
-    // One that speaks TLS and is refused is not asked again in the clear.
-    let address = serve(stranger, NODES).await;
-    assert!(both.connect(&address.to_string(), Role::Node).await.is_err());
+    assert_eq!(exchange(&mut connection).await.expect("a response"), 2);
+    assert!(round_trip(&strict, address, Role::Node).await.is_err(), "required mode must not fall back to plaintext");
+    // There is no plaintext fallback after a TLS server fails verification.
+    let address = serve(untrusted, NODE_PORT).await;
+    assert!(permissive.connect(&address.to_string(), Role::Node).await.is_err());
 }

@@ -1,4 +1,4 @@
-//! The router's end of a check channel.
+//! The router's side of a check channel, a dedicated connection that pipelines check requests to one node.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -20,115 +20,117 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::io::poll_read_buf;
 use tonic::{ConnectError, Status};
 
-use super::frame::{self, Opening};
+use super::frame::{self, Handshake};
 
-/// How long opening a connection may take.
-const CONNECT: Duration = Duration::from_millis(500);
-/// Questions without an answer on one connection; whoever comes then waits for a place.
-const MAX_WAITING: usize = 4_096;
-/// A connection on which nothing has come for so long, though there is a question as old, is given up: the node may be back, and
-/// what was sent before may wait for a packet that comes much later.
-const SILENCE: Duration = Duration::from_secs(1);
-/// One that nobody has used for so long is closed; nodes wait longer.
-const IDLE: Duration = Duration::from_secs(60);
-/// How often it is looked at whether one is silent or idle.
-const LOOK: Duration = Duration::from_millis(500);
-/// Connections to one node, where there are as many cores: a node answers what comes on one in turn.
+/// Covers the TCP, TLS and channel handshakes.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+/// The limit of in-flight requests per connection. Further requests wait for a slot.
+const MAX_IN_FLIGHT: usize = 4_096;
+/// A connection is dropped if it has received nothing for this long while a request at least as old is pending. The
+/// node may be reachable again long before TCP retransmits the earlier data.
+const STALL_TIMEOUT: Duration = Duration::from_secs(1);
+/// An unused connection is closed after this time, which is shorter than the node's idle timeout.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+/// How often a connection is checked for being stalled or idle.
+const WATCHDOG_INTERVAL: Duration = Duration::from_millis(500);
+/// Connections per node, also limited by the core count. A node serves each connection's requests sequentially.
 const MAX_CONNECTIONS: usize = 4;
 
-/// The way to ask one node what checks ask. Clones share it; its connections end with the last of them.
+/// Sends check requests to one node. Clones share the connections, which close when the last clone is dropped.
 #[derive(Clone)]
 pub struct CheckChannel {
-    asks: Arc<[mpsc::Sender<Ask>]>,
-    turn: Arc<AtomicUsize>,
+    queues: Arc<[mpsc::Sender<QueuedRequest>]>,
+    next_queue: Arc<AtomicUsize>,
 }
 
-struct Ask {
-    question: NodeCheckRequest,
+struct QueuedRequest {
+    request: NodeCheckRequest,
     reply: oneshot::Sender<Result<Bytes, Status>>,
 }
 
-/// A question that was sent, or is about to be.
-struct Waiting {
-    since: Instant,
+/// A request that has been encoded for sending and has no response yet.
+struct InFlightRequest {
+    sent_at: Instant,
     reply: oneshot::Sender<Result<Bytes, Status>>,
 }
 
-/// An open connection.
 struct Connection {
     stream: dnc_tls::Connection,
-    /// What is to be sent.
-    out: BytesMut,
-    /// What has come and is no whole frame yet.
-    received: BytesMut,
-    /// Those who wait for answers, in the order in which these come.
-    waiting: VecDeque<Waiting>,
-    /// When anything came last, or the connection was opened.
-    heard: Instant,
-    /// It ends with the last answer, because this process has a new certificate for the next one.
-    is_ending: bool,
+    write_buffer: BytesMut,
+    /// Received bytes that do not form a complete frame yet.
+    read_buffer: BytesMut,
+    /// In request order, which is also the response order.
+    in_flight: VecDeque<InFlightRequest>,
+    /// When data last arrived, or else when the connection was opened.
+    last_received: Instant,
+    /// Set when this process has a new certificate. The connection then closes after the last response, so that the
+    /// next one uses that certificate.
+    is_draining: bool,
 }
 
-/// What goes on on a connection.
 enum Event {
-    /// So many bytes have come; none if the node has closed it.
+    /// This many bytes arrived. 0 means that the node closed the connection.
     Received(usize),
-    /// Somebody asks; nobody will any more if there is none.
-    Request(Option<Ask>),
-    /// Something was sent.
+    /// A new request, or `None` if all senders have been dropped.
+    Request(Option<QueuedRequest>),
+    /// Some buffered bytes were written.
     Sent,
 }
 
 // === impl CheckChannel ===
 
 impl CheckChannel {
-    /// Asks a node of this cluster at an address. Connections are opened when they are first used, and again after they broke; the
-    /// name is resolved each time.
+    /// Creates a channel to `node` of `cluster`. Connections are opened on first use and reopened after a failure,
+    /// resolving the host name each time.
     pub fn new(address: &str, cluster: u128, node: NodeId, tls: Tls) -> CheckChannel {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let opening = Opening { cluster, node, speaks: ProtocolVersions::OURS };
+        let handshake = Handshake { cluster, node, versions: ProtocolVersions::OURS };
         let connect = |_| {
-            let (asks, waiting) = mpsc::channel(MAX_WAITING);
-            tokio::spawn(carry_all(tls.clone(), address.to_owned(), opening, waiting));
-            asks
+            let (sender, receiver) = mpsc::channel(MAX_IN_FLIGHT);
+            tokio::spawn(connection_loop(tls.clone(), address.to_owned(), handshake, receiver));
+            sender
         };
-        CheckChannel { asks: (0..cores.min(MAX_CONNECTIONS)).map(connect).collect(), turn: Arc::default() }
+        CheckChannel { queues: (0..cores.min(MAX_CONNECTIONS)).map(connect).collect(), next_queue: Arc::default() }
     }
 
-    /// Asks. Whoever asks limits the time.
-    pub async fn check(&self, question: NodeCheckRequest) -> Result<NodeCheckResponse, Status> {
-        let (reply, answer) = oneshot::channel();
-        let turn = self.turn.fetch_add(1, Ordering::Relaxed) % self.asks.len();
-        self.asks[turn].send(Ask { question, reply }).await.map_err(|_| broken("the channel was closed"))?;
-        frame::read(answer.await.unwrap_or_else(|_| Err(broken("the channel was closed")))?)
+    /// Sends a request on the next connection, round-robin. The caller must apply a timeout.
+    pub async fn check(&self, request: NodeCheckRequest) -> Result<NodeCheckResponse, Status> {
+        let (reply, response) = oneshot::channel();
+        let index = self.next_queue.fetch_add(1, Ordering::Relaxed) % self.queues.len();
+        self.queues[index]
+            .send(QueuedRequest { request, reply })
+            .await
+            .map_err(|_| connection_lost("the channel was closed"))?;
+        frame::read(response.await.unwrap_or_else(|_| Err(connection_lost("the channel was closed")))?)
     }
 }
 
-fn broken(why: impl std::fmt::Display) -> Status {
-    Status::unavailable(format!("connection lost: {why}"))
+fn connection_lost(error: impl std::fmt::Display) -> Status {
+    Status::unavailable(format!("connection lost: {error}"))
 }
 
-/// A call that reached nobody because connections are refused, as gRPC's own say it. A node that only takes long may be busy.
-fn refused(why: io::Error) -> Status {
-    let mut status = Status::unavailable(format!("failed to connect: {why}"));
-    status.set_source(Arc::new(ConnectError(why.into())));
+/// Reports a failure to connect as tonic does, so that callers know that the request was never sent. Not used for
+/// timeouts, since a slow node may only be busy.
+fn connect_error(error: io::Error) -> Status {
+    let mut status = Status::unavailable(format!("failed to connect: {error}"));
+    status.set_source(Arc::new(ConnectError(error.into())));
     status
 }
 
-/// Carries questions, over one connection after the other.
-async fn carry_all(tls: Tls, address: String, opening: Opening, mut asks: mpsc::Receiver<Ask>) {
-    while let Some(first) = asks.recv().await {
-        // Whoever does not wait any more needs no connection.
+/// Sends queued requests, reconnecting whenever needed.
+async fn connection_loop(tls: Tls, address: String, handshake: Handshake, mut queue: mpsc::Receiver<QueuedRequest>) {
+    while let Some(first) = queue.recv().await {
+        // Do not connect for a canceled request.
         if first.reply.is_closed() {
             continue;
         }
-        let opened = timeout(CONNECT, Connection::open(&tls, &address, opening)).await;
+        let opened = timeout(CONNECT_TIMEOUT, Connection::open(&tls, &address, handshake)).await;
         match opened.unwrap_or_else(|_| Err(Status::unavailable("timed out connecting to the node"))) {
-            Ok(connection) => connection.carry(first, &mut asks).await,
+            Ok(connection) => connection.run(first, &mut queue).await,
             Err(status) => {
                 let _ = first.reply.send(Err(status.clone()));
-                while let Ok(ask) = asks.try_recv() {
-                    let _ = ask.reply.send(Err(status.clone()));
+                while let Ok(queued) = queue.try_recv() {
+                    let _ = queued.reply.send(Err(status.clone()));
                 }
             }
         }
@@ -138,120 +140,132 @@ async fn carry_all(tls: Tls, address: String, opening: Opening, mut asks: mpsc::
 // === impl Connection ===
 
 impl Connection {
-    async fn open(tls: &Tls, address: &str, opening: Opening) -> Result<Connection, Status> {
-        let mut stream = tls.connect(address, Role::Node).await.map_err(refused)?;
-        stream.write_all(&opening.encode()).await.map_err(broken)?;
-        let mut received = BytesMut::new();
-        let admitted = loop {
-            if let Some(frame) = frame::next(&mut received).map_err(broken)? {
+    async fn open(tls: &Tls, address: &str, handshake: Handshake) -> Result<Connection, Status> {
+        let mut stream = tls.connect(address, Role::Node).await.map_err(connect_error)?;
+        stream.write_all(&handshake.encode()).await.map_err(connection_lost)?;
+        let mut read_buffer = BytesMut::new();
+        let handshake_reply = loop {
+            if let Some(frame) = frame::next(&mut read_buffer).map_err(connection_lost)? {
                 break frame;
             }
-            if stream.read_buf(&mut received).await.map_err(broken)? == 0 {
-                return Err(broken("the node closed it"));
+            if stream.read_buf(&mut read_buffer).await.map_err(connection_lost)? == 0 {
+                return Err(connection_lost("the node closed it"));
             }
         };
-        // A node of the first release names none. There is one version yet, so nothing depends on it.
-        let version = frame::read::<u32>(admitted)?.max(1);
+        // A release 0.1 node sends no version. There is only one version so far, so nothing depends on it.
+        let version = frame::read::<u32>(handshake_reply)?.max(1);
         tracing::debug!(address, version, "check channel opened");
-        let (out, waiting) = (BytesMut::new(), VecDeque::new());
-        Ok(Connection { stream, out, received, waiting, heard: Instant::now(), is_ending: false })
+        let (write_buffer, in_flight) = (BytesMut::new(), VecDeque::new());
+        Ok(Connection {
+            stream,
+            write_buffer,
+            read_buffer,
+            in_flight,
+            last_received: Instant::now(),
+            is_draining: false,
+        })
     }
 
-    /// Carries questions until the connection breaks, is idle, or nobody can ask any more.
-    async fn carry(mut self, first: Ask, asks: &mut mpsc::Receiver<Ask>) {
-        self.take(first, asks).await;
-        if let Err(why) = self.exchange(asks).await {
-            let status = broken(why);
-            for waiting in self.waiting {
-                let _ = waiting.reply.send(Err(status.clone()));
+    /// Sends requests until the connection fails or is idle, or all senders are dropped.
+    async fn run(mut self, first: QueuedRequest, queue: &mut mpsc::Receiver<QueuedRequest>) {
+        self.buffer_requests(first, queue).await;
+        if let Err(error) = self.exchange(queue).await {
+            let status = connection_lost(error);
+            for request in self.in_flight {
+                let _ = request.reply.send(Err(status.clone()));
             }
         }
     }
 
-    async fn exchange(&mut self, asks: &mut mpsc::Receiver<Ask>) -> io::Result<()> {
-        let mut look = std::pin::pin!(sleep(LOOK));
+    async fn exchange(&mut self, queue: &mut mpsc::Receiver<QueuedRequest>) -> io::Result<()> {
+        let mut watchdog = std::pin::pin!(sleep(WATCHDOG_INTERVAL));
         loop {
-            if self.is_ending && self.waiting.is_empty() {
+            if self.is_draining && self.in_flight.is_empty() {
                 return Ok(());
             }
             tokio::select! {
                 biased;
-                event = poll_fn(|context| self.poll_event(asks, context)) => match event? {
+                event = poll_fn(|context| self.poll_event(queue, context)) => match event? {
                     Event::Received(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
                     Event::Received(_) => {
-                        self.heard = Instant::now();
-                        self.give()?;
+                        self.last_received = Instant::now();
+                        self.dispatch_responses()?;
                     }
-                    Event::Request(Some(ask)) => self.take(ask, asks).await,
+                    Event::Request(Some(queued)) => self.buffer_requests(queued, queue).await,
                     Event::Request(None) => return Ok(()),
                     Event::Sent => {}
                 },
-                () = &mut look => {
-                    if self.is_silent() {
+                () = &mut watchdog => {
+                    if self.is_stalled() {
                         return Err(io::ErrorKind::TimedOut.into());
                     }
-                    if self.waiting.is_empty() && self.heard.elapsed() > IDLE {
+                    if self.in_flight.is_empty() && self.last_received.elapsed() > IDLE_TIMEOUT {
                         return Ok(());
                     }
-                    self.is_ending = self.stream.is_outdated();
-                    look.as_mut().reset(Instant::now() + LOOK);
+                    self.is_draining = self.stream.is_outdated();
+                    watchdog.as_mut().reset(Instant::now() + WATCHDOG_INTERVAL);
                 }
             }
         }
     }
 
-    /// Answers first: whoever gets one may have the next question, which goes along.
-    fn poll_event(&mut self, asks: &mut mpsc::Receiver<Ask>, context: &mut Context<'_>) -> Poll<io::Result<Event>> {
-        if let Poll::Ready(read) = poll_read_buf(Pin::new(&mut self.stream), context, &mut self.received) {
+    /// Polls responses first, because a task that receives one may have another request for the next write.
+    fn poll_event(
+        &mut self,
+        queue: &mut mpsc::Receiver<QueuedRequest>,
+        context: &mut Context<'_>,
+    ) -> Poll<io::Result<Event>> {
+        if let Poll::Ready(read) = poll_read_buf(Pin::new(&mut self.stream), context, &mut self.read_buffer) {
             return Poll::Ready(read.map(Event::Received));
         }
-        if self.waiting.len() < MAX_WAITING
-            && !self.is_ending
-            && let Poll::Ready(ask) = asks.poll_recv(context)
+        if self.in_flight.len() < MAX_IN_FLIGHT
+            && !self.is_draining
+            && let Poll::Ready(queued) = queue.poll_recv(context)
         {
-            return Poll::Ready(Ok(Event::Request(ask)));
+            return Poll::Ready(Ok(Event::Request(queued)));
         }
-        if self.out.has_remaining()
-            && let Poll::Ready(written) = Pin::new(&mut self.stream).poll_write(context, &self.out)
+        if self.write_buffer.has_remaining()
+            && let Poll::Ready(written) = Pin::new(&mut self.stream).poll_write(context, &self.write_buffer)
         {
             return Poll::Ready(written.map(|written| {
-                self.out.advance(written);
+                self.write_buffer.advance(written);
                 Event::Sent
             }));
         }
         Poll::Pending
     }
 
-    /// Takes a question, and those of whoever is about to ask: they go in one packet.
-    async fn take(&mut self, first: Ask, asks: &mut mpsc::Receiver<Ask>) {
-        let since = Instant::now();
-        let mut put = |Ask { question, reply }: Ask| {
-            // Whoever does not wait any more needs no answer: after a while without a connection these are many.
+    /// Encodes `first`, then yields and encodes the requests of other ready tasks, so that they share one packet.
+    async fn buffer_requests(&mut self, first: QueuedRequest, queue: &mut mpsc::Receiver<QueuedRequest>) {
+        let sent_at = Instant::now();
+        let mut enqueue = |QueuedRequest { request, reply }: QueuedRequest| {
+            // Skip canceled requests, which pile up while there is no connection.
             if !reply.is_closed() {
-                frame::write(&mut self.out, &question);
-                self.waiting.push_back(Waiting { since, reply });
+                frame::write(&mut self.write_buffer, &request);
+                self.in_flight.push_back(InFlightRequest { sent_at, reply });
             }
-            self.waiting.len() < MAX_WAITING
+            self.in_flight.len() < MAX_IN_FLIGHT
         };
-        let mut has_room = put(first);
+        let mut has_capacity = enqueue(first);
         tokio::task::yield_now().await;
-        while has_room && let Ok(ask) = asks.try_recv() {
-            has_room = put(ask);
+        while has_capacity && let Ok(queued) = queue.try_recv() {
+            has_capacity = enqueue(queued);
         }
     }
 
-    /// Gives the answers that have come to those who wait for them.
-    fn give(&mut self) -> io::Result<()> {
-        while let Some(frame) = frame::next(&mut self.received).map_err(io::Error::other)? {
-            let waiting =
-                self.waiting.pop_front().ok_or_else(|| io::Error::other("received a response without a request"))?;
-            // Whoever does not wait any more needs no answer.
-            let _ = waiting.reply.send(Ok(frame));
+    /// Passes each complete response frame to the task that waits for it.
+    fn dispatch_responses(&mut self) -> io::Result<()> {
+        while let Some(frame) = frame::next(&mut self.read_buffer).map_err(io::Error::other)? {
+            let request =
+                self.in_flight.pop_front().ok_or_else(|| io::Error::other("received a response without a request"))?;
+            // The request may have been canceled.
+            let _ = request.reply.send(Ok(frame));
         }
         Ok(())
     }
 
-    fn is_silent(&self) -> bool {
-        self.waiting.front().is_some_and(|waiting| waiting.since.elapsed() > SILENCE) && self.heard.elapsed() > SILENCE
+    fn is_stalled(&self) -> bool {
+        self.in_flight.front().is_some_and(|request| request.sent_at.elapsed() > STALL_TIMEOUT)
+            && self.last_received.elapsed() > STALL_TIMEOUT
     }
 }

@@ -1,10 +1,10 @@
-//! What goes over a check channel. Integers have their lowest byte first.
+//! The wire format of check channels, the dedicated router-to-node connections for checks. Integers are little-endian.
 //!
-//! - The opening: the three bytes of [`MARK`], one of its form, 16 of the cluster's id, 8 of the node's. In the first form that is
-//!   all, and who opens the check channel speaks version 1. In the second the versions that it speaks follow as text, after a byte of its
-//!   length. It is answered by a frame with the version that is taken; without one it is version 1.
-//! - A frame: 4 bytes of length, then as many: a code, and a message. Of a question the code is 0; of an answer it is that of
-//!   gRPC, and what is no success has a text instead of a message.
+//! - Handshake: [`MAGIC`] (3 bytes), the format (1), the cluster ID (16) and the node ID (8). Format 1 ends there and
+//!   implies protocol version 1. Format 2 adds a length byte and the client's supported versions as text. The server
+//!   responds with a frame that contains the chosen version; an empty message means version 1.
+//! - Frame: a 4-byte length, then that many bytes, consisting of a code and a protobuf message. The code is 0 in a
+//!   request, and the gRPC status code in a response. An error response has text instead of a message.
 
 use std::io;
 
@@ -15,64 +15,64 @@ use prost::bytes::{Buf, BufMut, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tonic::{Code, Status};
 
-/// What a check channel begins with; HTTP/2 begins with a `P`.
-pub const MARK: [u8; 3] = *b"dnc";
-/// The form of an opening that names no versions: the only one that release 0.1 takes.
-const PLAIN: u8 = 1;
-/// The form that does.
-const VERSIONS: u8 = 2;
-/// Longest frame.
-const MAX_FRAME: usize = 16 << 20;
-/// Bytes of a frame before its message: length and code.
-const HEAD: usize = 5;
-/// Bytes that are made room for at a time: many frames are read at once then.
-const ROOM: usize = 64 << 10;
-/// With less room than this more is made.
-const NARROW: usize = 8 << 10;
+/// The first bytes of a check channel. They differ from the HTTP/2 preface, which starts with `P`.
+pub const MAGIC: [u8; 3] = *b"dnc";
+/// The handshake format without versions, the only one that release 0.1 accepts.
+const FORMAT_UNVERSIONED: u8 = 1;
+/// The handshake format with a version range.
+const FORMAT_VERSIONED: u8 = 2;
+const MAX_FRAME_BYTES: usize = 16 << 20;
+/// The size of a frame's length and code.
+const HEADER_BYTES: usize = 5;
+/// The read buffer grows by at least this much, so that one read can fetch many frames.
+const RESERVE_BYTES: usize = 64 << 10;
+/// The read buffer grows when its spare capacity falls below this.
+const MIN_SPARE_BYTES: usize = 8 << 10;
 
-/// Whom a check channel is meant for, and what it speaks.
+/// The client's first message, with the intended node and the supported protocol versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Opening {
-    /// The cluster; 0 for whoever knows none yet.
+pub struct Handshake {
+    /// The cluster ID, or 0 if the client does not know it yet.
     pub cluster: u128,
-    /// The node.
+    /// The node that the client expects to reach.
     pub node: NodeId,
-    /// The versions that whoever opens it can speak.
-    pub speaks: ProtocolVersions,
+    /// The protocol versions that the client supports.
+    pub versions: ProtocolVersions,
 }
 
-/// Bytes that are no frame.
+/// A frame's length prefix is out of range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("invalid frame length {0}: must be 1 to {MAX_FRAME} bytes")]
-pub struct BadLength(usize);
+#[error("invalid frame length {0}: must be 1 to {MAX_FRAME_BYTES} bytes")]
+pub struct FrameLengthError(usize);
 
-// === impl Opening ===
+// === impl Handshake ===
 
-impl Opening {
-    /// Its bytes.
+impl Handshake {
+    /// Encodes the handshake, in the unversioned format if the client supports only version 1.
     pub fn encode(self) -> Vec<u8> {
-        let Opening { cluster, node, speaks } = self;
-        let text = if speaks == ProtocolVersions::UNSAID { String::new() } else { speaks.to_string() };
-        let form = if text.is_empty() { PLAIN } else { VERSIONS };
-        let mut bytes = [&MARK[..], &[form], &cluster.to_le_bytes(), &node.to_le_bytes()].concat();
-        if form == VERSIONS {
-            bytes.push(u8::try_from(text.len()).expect("two numbers are short"));
+        let Handshake { cluster, node, versions } = self;
+        let text = if versions == ProtocolVersions::IMPLICIT { String::new() } else { versions.to_string() };
+        let format = if text.is_empty() { FORMAT_UNVERSIONED } else { FORMAT_VERSIONED };
+        let mut bytes = [&MAGIC[..], &[format], &cluster.to_le_bytes(), &node.to_le_bytes()].concat();
+        if format == FORMAT_VERSIONED {
+            bytes.push(u8::try_from(text.len()).expect("a version range fits in 255 bytes"));
             bytes.extend_from_slice(text.as_bytes());
         }
         bytes
     }
 
-    /// Reads it from the beginning of a connection.
-    pub async fn read(connection: &mut (impl AsyncRead + Unpin)) -> io::Result<Opening> {
-        let mut mark = [0; MARK.len()];
-        connection.read_exact(&mut mark).await?;
-        let form = connection.read_u8().await?;
-        if mark != MARK || !(PLAIN..=VERSIONS).contains(&form) {
+    /// Reads the handshake from a new connection.
+    pub async fn read(connection: &mut (impl AsyncRead + Unpin)) -> io::Result<Handshake> {
+        let mut magic = [0; MAGIC.len()];
+        connection.read_exact(&mut magic).await?;
+        let format = connection.read_u8().await?;
+        if magic != MAGIC || !(FORMAT_UNVERSIONED..=FORMAT_VERSIONED).contains(&format) {
             return Err(io::ErrorKind::InvalidData.into());
         }
         let (cluster, node) = (connection.read_u128_le().await?, connection.read_u64_le().await?);
-        let speaks = if form == PLAIN { ProtocolVersions::UNSAID } else { read_versions(connection).await? };
-        Ok(Opening { cluster, node, speaks })
+        let versions =
+            if format == FORMAT_UNVERSIONED { ProtocolVersions::IMPLICIT } else { read_versions(connection).await? };
+        Ok(Handshake { cluster, node, versions })
     }
 }
 
@@ -82,49 +82,49 @@ async fn read_versions(connection: &mut (impl AsyncRead + Unpin)) -> io::Result<
     String::from_utf8_lossy(&text).parse().map_err(io::Error::other)
 }
 
-/// Writes a message behind what is there.
+/// Appends a frame that contains `message`.
 pub fn write(out: &mut BytesMut, message: &impl Message) {
-    head(out, Code::Ok, message.encoded_len());
+    write_header(out, Code::Ok, message.encoded_len());
     message.encode_raw(out);
 }
 
-/// Writes why there is none.
+/// Appends an error frame.
 pub fn write_error(out: &mut BytesMut, status: &Status) {
-    head(out, status.code(), status.message().len());
+    write_header(out, status.code(), status.message().len());
     out.extend_from_slice(status.message().as_bytes());
 }
 
-fn head(out: &mut BytesMut, code: Code, length: usize) {
-    let length = u32::try_from(length + 1).expect("messages are bounded far below it");
-    out.reserve(length as usize + HEAD);
+fn write_header(out: &mut BytesMut, code: Code, length: usize) {
+    let length = u32::try_from(length + 1).expect("messages are far smaller than 4 GiB");
+    out.reserve(length as usize + HEADER_BYTES);
     out.extend_from_slice(&length.to_le_bytes());
     out.put_u8(code as u8);
 }
 
-/// Takes the next frame off what has come, once all of it is there; until then there is room for more to come.
-pub fn next(received: &mut BytesMut) -> Result<Option<Bytes>, BadLength> {
+/// Splits the next frame off `received`. If the frame is incomplete, reserves space for more data and returns `None`.
+pub fn next(received: &mut BytesMut) -> Result<Option<Bytes>, FrameLengthError> {
     let Some(length) = received.first_chunk().map(|length| u32::from_le_bytes(*length) as usize) else {
-        make_room(received, NARROW);
+        ensure_spare_capacity(received, MIN_SPARE_BYTES);
         return Ok(None);
     };
-    if !(1..=MAX_FRAME).contains(&length) {
-        return Err(BadLength(length));
+    if !(1..=MAX_FRAME_BYTES).contains(&length) {
+        return Err(FrameLengthError(length));
     }
     if received.len() < 4 + length {
-        make_room(received, NARROW.max(4 + length - received.len()));
+        ensure_spare_capacity(received, MIN_SPARE_BYTES.max(4 + length - received.len()));
         return Ok(None);
     }
     received.advance(4);
     Ok(Some(received.split_to(length).freeze()))
 }
 
-fn make_room(received: &mut BytesMut, least: usize) {
-    if received.capacity() - received.len() < least {
-        received.reserve(least.max(ROOM));
+fn ensure_spare_capacity(received: &mut BytesMut, min_bytes: usize) {
+    if received.capacity() - received.len() < min_bytes {
+        received.reserve(min_bytes.max(RESERVE_BYTES));
     }
 }
 
-/// What a frame says: its message, or why there is none.
+/// Decodes a frame into its message or its error status.
 #[allow(clippy::result_large_err)] // tonic's own error type.
 pub fn read<M: Message + Default>(mut frame: Bytes) -> Result<M, Status> {
     match Code::from(i32::from(frame.get_u8())) {
@@ -139,68 +139,68 @@ mod tests {
 
     use super::*;
 
-    fn opening(oldest: u32, newest: u32) -> Opening {
-        let speaks = ProtocolVersions::new(oldest, newest).expect("a range");
-        Opening { cluster: u128::MAX - 5, node: 7, speaks }
+    fn handshake(oldest: u32, newest: u32) -> Handshake {
+        let versions = ProtocolVersions::new(oldest, newest).expect("a range");
+        Handshake { cluster: u128::MAX - 5, node: 7, versions }
     }
 
     #[tokio::test]
-    async fn an_opening_is_read_again_and_nothing_else_is_one() {
-        for opening in [opening(1, 1), opening(1, 3), opening(4, 70_000)] {
-            let mut bytes = opening.encode();
-            assert_eq!(Opening::read(&mut bytes.as_slice()).await.expect("one"), opening);
-            for odd in [0, 3, 255] {
-                bytes[3] = odd;
-                assert!(Opening::read(&mut bytes.as_slice()).await.is_err());
+    async fn handshake_round_trips_and_rejects_unknown_format() {
+        for handshake in [handshake(1, 1), handshake(1, 3), handshake(4, 70_000)] {
+            let mut bytes = handshake.encode();
+            assert_eq!(Handshake::read(&mut bytes.as_slice()).await.expect("the handshake should decode"), handshake);
+            for bad_format in [0, 3, 255] {
+                bytes[3] = bad_format;
+                assert!(Handshake::read(&mut bytes.as_slice()).await.is_err());
             }
         }
-        assert_ne!(MARK[0], b"PRI * HTTP/2.0"[0]);
+        assert_ne!(MAGIC[0], b"PRI * HTTP/2.0"[0]);
     }
 
     #[test]
-    fn who_speaks_version_1_alone_opens_a_check_channel_as_the_first_release_did() {
-        let bytes = opening(1, 1).encode();
+    fn version_1_handshake_matches_first_release() {
+        let bytes = handshake(1, 1).encode();
         assert_eq!((&bytes[..4], bytes.len()), (&b"dnc\x01"[..], 28));
     }
 
     #[test]
-    fn an_answer_of_the_first_release_names_no_version_and_it_passes_over_one() {
-        let answered = |message: &dyn Fn(&mut BytesMut)| {
+    fn handshake_reply_is_compatible_with_first_release() {
+        let frame_from = |encode: &dyn Fn(&mut BytesMut)| {
             let mut sent = BytesMut::new();
-            message(&mut sent);
+            encode(&mut sent);
             next(&mut sent).expect("well formed").expect("a frame")
         };
-        assert_eq!(read::<u32>(answered(&|sent| write(sent, &()))).expect("admitted"), 0);
-        read::<()>(answered(&|sent| write(sent, &3u32))).expect("admitted");
+        assert_eq!(read::<u32>(frame_from(&|sent| write(sent, &()))).expect("the reply should decode"), 0);
+        read::<()>(frame_from(&|sent| write(sent, &3u32))).expect("the reply should decode");
     }
 
     #[test]
-    fn frames_come_out_one_by_one_however_they_arrive() {
+    fn frames_decode_across_any_read_boundary() {
         let message = GetCatalogRequest { newer_than: 300 };
         let mut sent = BytesMut::new();
         write(&mut sent, &message);
         write_error(&mut sent, &Status::unavailable("not now"));
         write(&mut sent, &GetCatalogRequest::default());
-        for cut in 0..sent.len() {
+        for split_at in 0..sent.len() {
             let mut received = BytesMut::new();
             let mut frames = Vec::new();
-            for part in [&sent[..cut], &sent[cut..]] {
+            for part in [&sent[..split_at], &sent[split_at..]] {
                 received.extend_from_slice(part);
                 while let Some(frame) = next(&mut received).expect("well formed") {
                     frames.push(frame);
                 }
             }
-            let read: Vec<Result<GetCatalogRequest, Status>> = frames.into_iter().map(read).collect();
-            assert_eq!(read.len(), 3);
-            assert_eq!(read[0].as_ref().expect("a message"), &message);
-            let refused = read[1].as_ref().expect_err("an error");
-            assert_eq!((refused.code(), refused.message()), (Code::Unavailable, "not now"));
-            assert_eq!(read[2].as_ref().expect("a message"), &GetCatalogRequest::default());
+            let decoded: Vec<Result<GetCatalogRequest, Status>> = frames.into_iter().map(read).collect();
+            assert_eq!(decoded.len(), 3);
+            assert_eq!(decoded[0].as_ref().expect("a message"), &message);
+            let error = decoded[1].as_ref().expect_err("an error");
+            assert_eq!((error.code(), error.message()), (Code::Unavailable, "not now"));
+            assert_eq!(decoded[2].as_ref().expect("a message"), &GetCatalogRequest::default());
         }
     }
 
     #[test]
-    fn what_cannot_be_a_frame_is_refused_before_it_has_come() {
+    fn invalid_length_and_payload_are_rejected() {
         for length in [0, u32::MAX] {
             assert!(next(&mut BytesMut::from(&length.to_le_bytes()[..])).is_err());
         }

@@ -1,11 +1,11 @@
-//! Check channels: connections on which routers ask nodes what checks ask, and nothing else.
+//! Check channels: dedicated router-to-node connections for check requests.
 //!
-//! Such a question takes a node some microseconds, and a call by gRPC costs both ends many times that. On a check channel a question is a
-//! length and a message, and so is its answer; answers come in the order of the questions, so nothing names them. Both ends write what
-//! has gathered at once. Who is asked, and of which cluster, is settled once, when a connection is opened.
+//! A node serves a check in microseconds, and a gRPC call costs both sides many times that. On a check channel, each
+//! request and response is a length-prefixed message. Responses arrive in request order, so they need no IDs. Both
+//! sides write all pending messages together. The node and cluster IDs are verified once, in the handshake.
 //!
-//! Check channels end at the port of the node's gRPC service: [`incoming`] tells the two apart by their first byte. Everything else that
-//! is asked of nodes goes by gRPC, and so do checks where there is no connection to open, as in a simulation.
+//! Check channels share the node's gRPC port, and [`incoming`] distinguishes the protocols by their first byte. All
+//! other requests to nodes use gRPC, as do checks where there are no real connections, such as in the simulation.
 
 mod client;
 mod frame;
@@ -14,4 +14,4 @@ mod server;
 mod tests;
 
 pub use self::client::CheckChannel;
-pub use self::server::{Answering, incoming};
+pub use self::server::{CheckHandler, incoming};

@@ -1,4 +1,5 @@
-//! The node's end of check channels, and the others who connect to the same port.
+//! The node's side of check channels, the dedicated router-to-node connections for checks. Other connections to the
+//! same port are passed to the gRPC server.
 
 use std::io;
 use std::time::Duration;
@@ -18,53 +19,55 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
-use super::frame::{self, MARK, Opening};
+use super::frame::{self, Handshake, MAGIC};
 
-/// Whoever connects says what it wants within this time.
-const OPEN: Duration = Duration::from_secs(10);
-/// A check channel on which nobody has asked for so long is closed.
-const IDLE: Duration = Duration::from_secs(300);
-/// A router that does not read its answers for so long is given up.
-const WRITE: Duration = Duration::from_secs(5);
-/// Answers that are written at once, at most: a router can work on them while the next are made.
-const TOGETHER: usize = 64;
-/// The same for the numbers that they are about.
-const NUMBERS_TOGETHER: usize = 2_000;
-/// Pause after a connection could not be accepted, for want of file descriptors say.
-const PAUSE: Duration = Duration::from_millis(100);
-/// Connections that wait to be taken over by gRPC.
-const HANDED_ON: usize = 64;
+/// The timeout for a new connection's first byte, and again for its handshake.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// A check channel without requests is closed after this time.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
+/// A router that does not read its responses for this long is disconnected.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The limit of responses per write, so that the router can process them while the node computes more.
+const MAX_BATCH_RESPONSES: usize = 64;
+/// Responses are also written once they cover this many numbers.
+const MAX_BATCH_NUMBERS: usize = 2_000;
+/// The pause after `accept` fails, for example because file descriptors ran out.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
+/// The capacity of the queue of connections for the gRPC server.
+const GRPC_BACKLOG: usize = 64;
 
-/// Who connects to a node: routers, the leader of the meta group, and nodes that look whether another one has their folder.
+/// The roles that may connect to a node. They include the meta group's leader, and nodes that check whether another
+/// process runs with their data directory.
 const PORT: Port = Port::Internal(&[Role::Router, Role::Operator, Role::Meta, Role::Node]);
 
-/// Who answers on check channels.
-pub trait Answering: Clone + Send + Sync + 'static {
-    /// Whether a check channel that is meant for this node of this cluster may be opened here.
+/// Serves the requests that arrive on check channels.
+pub trait CheckHandler: Clone + Send + Sync + 'static {
+    /// Accepts or rejects a channel, given the cluster and node that its client expects to reach.
     fn admit(&self, cluster: u128, node: NodeId) -> Result<(), Status>;
 
-    /// Answers a question.
-    fn answer(&self, question: NodeCheckRequest) -> impl Future<Output = Result<NodeCheckResponse, Status>> + Send;
+    /// Serves one check request.
+    fn handle_check(&self, request: NodeCheckRequest)
+    -> impl Future<Output = Result<NodeCheckResponse, Status>> + Send;
 }
 
-/// Accepts connections until it is told to stop: check channels are answered, the others are given on. The future does it; it ends when the
-/// last check channel has.
+/// Returns a stream of the connections that are not check channels, and a future that accepts connections and serves
+/// check channels. The future completes when `stop` is canceled and the last channel has closed.
 pub fn incoming(
     listener: TcpListener,
     tls: Tls,
-    answering: impl Answering,
+    handler: impl CheckHandler,
     stop: CancellationToken,
 ) -> (impl Stream<Item = io::Result<Connection>>, impl Future<Output = ()>) {
-    let (others, handed_on) = mpsc::channel(HANDED_ON);
-    (ReceiverStream::new(handed_on), accept_all(listener, tls, answering, stop, others))
+    let (grpc_sender, grpc_receiver) = mpsc::channel(GRPC_BACKLOG);
+    (ReceiverStream::new(grpc_receiver), accept_loop(listener, tls, handler, stop, grpc_sender))
 }
 
-async fn accept_all(
+async fn accept_loop(
     listener: TcpListener,
     tls: Tls,
-    answering: impl Answering,
+    handler: impl CheckHandler,
     stop: CancellationToken,
-    others: mpsc::Sender<io::Result<Connection>>,
+    grpc_sender: mpsc::Sender<io::Result<Connection>>,
 ) {
     let mut channels = JoinSet::new();
     loop {
@@ -73,71 +76,77 @@ async fn accept_all(
             Some(_) = channels.join_next() => {}
             accepted = listener.accept() => match accepted {
                 Ok((stream, _)) => {
-                    channels.spawn(sort(stream, tls.clone(), answering.clone(), stop.clone(), others.clone()));
+                    channels.spawn(dispatch(stream, tls.clone(), handler.clone(), stop.clone(), grpc_sender.clone()));
                 }
                 Err(error) => {
                     tracing::warn!(%error, "failed to accept a connection");
-                    sleep(PAUSE).await;
+                    sleep(ACCEPT_RETRY_DELAY).await;
                 }
             },
         }
     }
-    drop((listener, others));
+    drop((listener, grpc_sender));
     while channels.join_next().await.is_some() {}
 }
 
-/// Finds out what a connection is by its first byte, which stays where it is.
-async fn sort(
+/// Peeks at the first byte to route a connection to the check channel server or to gRPC.
+async fn dispatch(
     stream: TcpStream,
     tls: Tls,
-    answering: impl Answering,
+    handler: impl CheckHandler,
     stop: CancellationToken,
-    others: mpsc::Sender<io::Result<Connection>>,
+    grpc_sender: mpsc::Sender<io::Result<Connection>>,
 ) {
-    let said = async {
+    let peek = async {
         let mut connection = tls.accept(stream, PORT).await?;
-        let first = timeout(OPEN, connection.first_byte()).await.ok()?.ok()??;
+        let first = timeout(HANDSHAKE_TIMEOUT, connection.first_byte()).await.ok()?.ok()??;
         Some((connection, first))
     };
-    match stop.run_until_cancelled(said).await.flatten() {
-        Some((connection, first)) if first == MARK[0] => {
-            if let Err(error) = answer_all(connection, answering, &stop).await {
+    match stop.run_until_cancelled(peek).await.flatten() {
+        Some((connection, first)) if first == MAGIC[0] => {
+            if let Err(error) = serve_channel(connection, handler, &stop).await {
                 tracing::debug!(%error, "check channel closed");
             }
         }
-        // Whoever took them over may have stopped.
-        Some((connection, _)) => drop(others.send(Ok(connection)).await),
+        // The gRPC server may have stopped.
+        Some((connection, _)) => drop(grpc_sender.send(Ok(connection)).await),
         None => {}
     }
 }
 
-/// Answers what comes on a check channel, in turn.
-async fn answer_all(mut stream: Connection, answering: impl Answering, stop: &CancellationToken) -> io::Result<()> {
-    // Whoever has begun to open a check channel and does not go on holds up no node that stops.
-    let Some(opening) = stop.run_until_cancelled(timeout(OPEN, Opening::read(&mut stream))).await else {
+/// Serves a check channel's requests in order.
+async fn serve_channel(mut stream: Connection, handler: impl CheckHandler, stop: &CancellationToken) -> io::Result<()> {
+    // A stalled handshake must not delay shutdown.
+    let Some(handshake) = stop.run_until_cancelled(timeout(HANDSHAKE_TIMEOUT, Handshake::read(&mut stream))).await
+    else {
         return Ok(());
     };
     let mut out = BytesMut::new();
-    let admitted = admit(&answering, &opening??, stream.info().peer.as_deref());
+    let admitted = admit(&handler, &handshake??, stream.info().peer.as_deref());
     match &admitted {
         Ok(version) => frame::write(&mut out, version),
-        Err(refused) => frame::write_error(&mut out, refused),
+        Err(status) => frame::write_error(&mut out, status),
     }
     let mut received = BytesMut::new();
     loop {
         if !out.is_empty() {
-            timeout(WRITE, write(&mut stream, &out)).await??;
+            timeout(WRITE_TIMEOUT, write(&mut stream, &out)).await??;
             out.clear();
         }
-        // What had come when it was told to stop is answered.
+        // On shutdown, the pending responses have been written above.
         if admitted.is_err() || stop.is_cancelled() {
             return Ok(());
         }
-        if answer_some(&mut received, &answering, &mut out).await? {
+        if serve_batch(&mut received, &handler, &mut out).await? {
             continue;
         }
-        match stop.run_until_cancelled(timeout(IDLE, stream.read_buf(&mut received))).await.transpose()?.transpose()? {
-            // It was told to stop, or whoever asked has left.
+        match stop
+            .run_until_cancelled(timeout(IDLE_TIMEOUT, stream.read_buf(&mut received)))
+            .await
+            .transpose()?
+            .transpose()?
+        {
+            // The node is stopping, or the client disconnected.
             None | Some(0) => return Ok(()),
             Some(_) => {}
         }
@@ -149,33 +158,33 @@ async fn write(stream: &mut Connection, bytes: &[u8]) -> io::Result<()> {
     stream.flush().await
 }
 
-/// The version that is spoken on a check channel, if it may be opened.
+/// Authorizes a handshake and returns the negotiated protocol version.
 #[allow(clippy::result_large_err)] // tonic's own error type.
-fn admit(answering: &impl Answering, opening: &Opening, peer: Option<&Peer>) -> Result<u32, Status> {
-    dnc_tls::only(&[Role::Router, Role::Operator], peer)?;
-    answering.admit(opening.cluster, opening.node)?;
-    ProtocolVersions::OURS.common(opening.speaks).map_err(|why| Status::failed_precondition(why.to_string()))
+fn admit(handler: &impl CheckHandler, handshake: &Handshake, peer: Option<&Peer>) -> Result<u32, Status> {
+    dnc_tls::require_role(&[Role::Router, Role::Operator], peer)?;
+    handler.admit(handshake.cluster, handshake.node)?;
+    ProtocolVersions::OURS.common(handshake.versions).map_err(|error| Status::failed_precondition(error.to_string()))
 }
 
-/// Answers some of the questions that have come; whether there was any.
-async fn answer_some(received: &mut BytesMut, answering: &impl Answering, out: &mut BytesMut) -> io::Result<bool> {
+/// Serves one batch of buffered requests. Returns whether there were any.
+async fn serve_batch(received: &mut BytesMut, handler: &impl CheckHandler, out: &mut BytesMut) -> io::Result<bool> {
     let mut numbers = 0;
-    for count in 0..TOGETHER {
-        if numbers >= NUMBERS_TOGETHER {
+    for count in 0..MAX_BATCH_RESPONSES {
+        if numbers >= MAX_BATCH_NUMBERS {
             break;
         }
-        let Some(question) = frame::next(received).map_err(io::Error::other)? else {
+        let Some(request) = frame::next(received).map_err(io::Error::other)? else {
             return Ok(count > 0);
         };
-        let answer = match frame::read::<NodeCheckRequest>(question) {
-            Ok(question) => {
-                numbers += question.count();
-                answering.answer(question).await
+        let response = match frame::read::<NodeCheckRequest>(request) {
+            Ok(request) => {
+                numbers += request.count();
+                handler.handle_check(request).await
             }
             Err(error) => Err(Status::invalid_argument(error.message())),
         };
-        match answer {
-            Ok(answer) => frame::write(out, &answer),
+        match response {
+            Ok(response) => frame::write(out, &response),
             Err(status) => frame::write_error(out, &status),
         }
     }

@@ -1,4 +1,4 @@
-//! Both ends of a check channel over real connections.
+//! Tests of the check channel client and server over loopback TCP.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -19,29 +19,30 @@ use tonic::{Code, Status};
 
 use dnc_tls::{Connection, Tls};
 
-use super::frame::{self, Opening};
-use super::{Answering, CheckChannel, incoming};
+use super::frame::{self, Handshake};
+use super::{CheckChannel, CheckHandler, incoming};
 
 const CLUSTER: u128 = 7;
 const NODE: NodeId = 3;
-/// Long enough for anything on loopback, however busy the machine is.
-const LONG: Duration = Duration::from_secs(20);
+/// Generous enough for loopback I/O on a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Answers with the view that it is asked by; the first questions of view 9, so many, are never answered.
+/// Echoes the request's `view`. The first `hangs` requests for view 9 never get a response.
 #[derive(Clone, Default)]
-struct Echo {
+struct EchoHandler {
     hangs: Arc<AtomicUsize>,
 }
 
-impl Answering for Echo {
+impl CheckHandler for EchoHandler {
     fn admit(&self, cluster: u128, node: NodeId) -> Result<(), Status> {
-        let is_meant = (cluster, node) == (CLUSTER, NODE);
-        is_meant.then_some(()).ok_or_else(|| Status::failed_precondition("another node"))
+        let is_target = (cluster, node) == (CLUSTER, NODE);
+        is_target.then_some(()).ok_or_else(|| Status::failed_precondition("another node"))
     }
 
-    async fn answer(&self, question: NodeCheckRequest) -> Result<NodeCheckResponse, Status> {
-        let hangs = || self.hangs.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1));
-        match question.view {
+    async fn handle_check(&self, request: NodeCheckRequest) -> Result<NodeCheckResponse, Status> {
+        let hangs =
+            || self.hangs.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |remaining| remaining.checked_sub(1));
+        match request.view {
             0 => Err(Status::invalid_argument("no view")),
             9 if hangs().is_ok() => std::future::pending().await,
             view => Ok(NodeCheckResponse { view, node: NODE, ..NodeCheckResponse::default() }),
@@ -49,136 +50,154 @@ impl Answering for Echo {
     }
 }
 
-/// A node, until the token is cancelled; the connections that are no check channels come out of the channel.
-async fn node(echo: Echo, stop: &CancellationToken) -> (String, mpsc::Receiver<Connection>) {
+/// Runs a server until `stop` is canceled. Returns its address and a receiver of the connections that are not check
+/// channels.
+async fn start_server(echo: EchoHandler, stop: &CancellationToken) -> (String, mpsc::Receiver<Connection>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("bound").to_string();
-    let (others, channels) = incoming(listener, Tls::clear(), echo, stop.clone());
+    let (others, channels) = incoming(listener, Tls::plaintext(), echo, stop.clone());
     let (sender, receiver) = mpsc::channel(4);
     tokio::spawn(channels);
     tokio::spawn(others.for_each(move |other| {
-        // Whoever does not look at them does not miss them.
+        // Most tests ignore these connections.
         let _ = sender.try_send(other.expect("accepted"));
         std::future::ready(())
     }));
     (address, receiver)
 }
 
-fn by_view(view: u64) -> NodeCheckRequest {
+fn request_for_view(view: u64) -> NodeCheckRequest {
     NodeCheckRequest { view, ..NodeCheckRequest::default() }
 }
 
 #[tokio::test]
-async fn each_question_gets_its_own_answer_however_many_come_at_a_time() {
+async fn concurrent_requests_get_matching_responses() {
     let stop = CancellationToken::new();
-    let (address, _others) = node(Echo::default(), &stop).await;
-    let channel = CheckChannel::new(&address, CLUSTER, NODE, Tls::clear());
+    let (address, _others) = start_server(EchoHandler::default(), &stop).await;
+    let channel = CheckChannel::new(&address, CLUSTER, NODE, Tls::plaintext());
     let views = 10..1_010;
-    let answers = join_all(views.clone().map(|view| {
+    let responses = join_all(views.clone().map(|view| {
         let channel = channel.clone();
-        async move { channel.check(by_view(view)).await.expect("answers").view }
+        async move { channel.check(request_for_view(view)).await.expect("the check should succeed").view }
     }));
-    assert_eq!(timeout(LONG, answers).await.expect("in time"), views.collect::<Vec<_>>());
-    let refused = timeout(LONG, channel.check(by_view(0))).await.expect("in time").expect_err("refused");
-    assert_eq!((refused.code(), refused.message()), (Code::InvalidArgument, "no view"));
+    assert_eq!(timeout(TIMEOUT, responses).await.expect("in time"), views.collect::<Vec<_>>());
+    let error =
+        timeout(TIMEOUT, channel.check(request_for_view(0))).await.expect("in time").expect_err("should be rejected");
+    assert_eq!((error.code(), error.message()), (Code::InvalidArgument, "no view"));
 }
 
 #[tokio::test]
-async fn a_check_channel_for_another_node_or_cluster_is_refused() {
+async fn wrong_node_or_cluster_is_rejected() {
     let stop = CancellationToken::new();
-    let (address, _others) = node(Echo::default(), &stop).await;
+    let (address, _others) = start_server(EchoHandler::default(), &stop).await;
     for (cluster, node) in [(CLUSTER, NODE + 1), (CLUSTER + 1, NODE)] {
-        let channel = CheckChannel::new(&address, cluster, node, Tls::clear());
-        let refused = timeout(LONG, channel.check(by_view(1))).await.expect("in time").expect_err("refused");
-        assert_eq!(refused.code(), Code::FailedPrecondition);
+        let channel = CheckChannel::new(&address, cluster, node, Tls::plaintext());
+        let error = timeout(TIMEOUT, channel.check(request_for_view(1)))
+            .await
+            .expect("in time")
+            .expect_err("should be rejected");
+        assert_eq!(error.code(), Code::FailedPrecondition);
     }
 }
 
 #[tokio::test]
-async fn a_check_channel_goes_by_a_version_that_both_ends_speak_or_is_refused() {
+async fn handshake_negotiates_common_version_or_fails() {
     let stop = CancellationToken::new();
-    let (address, _others) = node(Echo::default(), &stop).await;
-    for (oldest, newest, taken) in [(1, 1, Some(1)), (1, 9, Some(1)), (8, 9, None)] {
-        let speaks = ProtocolVersions::new(oldest, newest).expect("a range");
+    let (address, _others) = start_server(EchoHandler::default(), &stop).await;
+    for (oldest, newest, expected) in [(1, 1, Some(1)), (1, 9, Some(1)), (8, 9, None)] {
+        let versions = ProtocolVersions::new(oldest, newest).expect("a range");
         let mut stream = TcpStream::connect(&address).await.expect("connects");
-        stream.write_all(&Opening { cluster: CLUSTER, node: NODE, speaks }.encode()).await.expect("sent");
+        stream.write_all(&Handshake { cluster: CLUSTER, node: NODE, versions }.encode()).await.expect("sent");
         let mut received = BytesMut::new();
-        let answer = async {
+        let response = async {
             loop {
                 if let Some(frame) = frame::next(&mut received).expect("well formed") {
                     return frame::read::<u32>(frame);
                 }
-                assert!(stream.read_buf(&mut received).await.expect("read") > 0, "it answers");
+                assert!(
+                    stream.read_buf(&mut received).await.expect("read") > 0,
+                    "the server closed without responding"
+                );
             }
         };
-        match (timeout(LONG, answer).await.expect("in time"), taken) {
-            (Ok(version), taken) => assert_eq!(Some(version), taken),
-            (Err(refused), None) => assert!(refused.message().contains("its peer supports 8-9"), "{refused}"),
-            (Err(refused), Some(_)) => panic!("{refused}"),
+        match (timeout(TIMEOUT, response).await.expect("in time"), expected) {
+            (Ok(version), expected) => assert_eq!(Some(version), expected),
+            (Err(error), None) => assert!(error.message().contains("its peer supports 8-9"), "{error}"),
+            (Err(error), Some(_)) => panic!("{error}"),
         }
     }
 }
 
 #[tokio::test]
-async fn a_check_channel_on_which_nothing_comes_is_given_up_and_opened_anew() {
+async fn stalled_connection_is_dropped_and_reopened() {
     let stop = CancellationToken::new();
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let (address, _others) = node(Echo { hangs: Arc::new(AtomicUsize::new(cores)) }, &stop).await;
-    let channel = CheckChannel::new(&address, CLUSTER, NODE, Tls::clear());
-    // One question on each connection at the least, and none of them is answered.
+    let (address, _others) = start_server(EchoHandler { hangs: Arc::new(AtomicUsize::new(cores)) }, &stop).await;
+    let channel = CheckChannel::new(&address, CLUSTER, NODE, Tls::plaintext());
+    // Send at least one request that hangs on each connection.
     let unanswered = join_all((0..cores).map(|_| {
         let channel = channel.clone();
-        async move { channel.check(by_view(9)).await }
+        async move { channel.check(request_for_view(9)).await }
     }));
-    for outcome in timeout(LONG, unanswered).await.expect("in time") {
-        assert_eq!(outcome.expect_err("no answer").code(), Code::Unavailable);
+    for outcome in timeout(TIMEOUT, unanswered).await.expect("in time") {
+        assert_eq!(outcome.expect_err("the check should fail").code(), Code::Unavailable);
     }
     for _ in 0..cores {
-        assert_eq!(timeout(LONG, channel.check(by_view(9))).await.expect("in time").expect("answers").view, 9);
+        assert_eq!(
+            timeout(TIMEOUT, channel.check(request_for_view(9)))
+                .await
+                .expect("in time")
+                .expect("the check should succeed")
+                .view,
+            9
+        );
     }
 }
 
 #[tokio::test]
-async fn when_a_node_stops_check_channels_end_and_another_one_can_take_its_address() {
+async fn channel_reconnects_after_server_restart() {
     let stop = CancellationToken::new();
-    let (address, _others) = node(Echo::default(), &stop).await;
-    let channel = CheckChannel::new(&address, CLUSTER, NODE, Tls::clear());
-    channel.check(by_view(1)).await.expect("answers");
+    let (address, _others) = start_server(EchoHandler::default(), &stop).await;
+    let channel = CheckChannel::new(&address, CLUSTER, NODE, Tls::plaintext());
+    channel.check(request_for_view(1)).await.expect("the check should succeed");
     stop.cancel();
-    let gone = async { while channel.check(by_view(1)).await.is_ok() {} };
-    timeout(LONG, gone).await.expect("it stops in time");
-    let listener = TcpListener::bind(&address).await.expect("free again");
+    let until_down = async { while channel.check(request_for_view(1)).await.is_ok() {} };
+    timeout(TIMEOUT, until_down).await.expect("the server should stop");
+    let listener = TcpListener::bind(&address).await.expect("the port should be free again");
     let stop = CancellationToken::new();
-    let (_others, channels) = incoming(listener, Tls::clear(), Echo::default(), stop.clone());
+    let (_others, channels) = incoming(listener, Tls::plaintext(), EchoHandler::default(), stop.clone());
     tokio::spawn(channels);
-    let back = async { while channel.check(by_view(1)).await.is_err() {} };
-    timeout(LONG, back).await.expect("it is found again in time");
+    let until_up = async { while channel.check(request_for_view(1)).await.is_err() {} };
+    timeout(TIMEOUT, until_up).await.expect("the channel should reconnect");
 }
 
 #[tokio::test]
-async fn a_check_channel_that_is_opened_by_half_holds_up_no_node_that_stops() {
+async fn partial_handshake_does_not_delay_shutdown() {
     let stop = CancellationToken::new();
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("bound");
-    let (_others, channels) = incoming(listener, Tls::clear(), Echo::default(), stop.clone());
+    let (_others, channels) = incoming(listener, Tls::plaintext(), EchoHandler::default(), stop.clone());
     let channels = tokio::spawn(channels);
-    let mut half = TcpStream::connect(address).await.expect("connects");
-    half.write_all(&frame::MARK).await.expect("sent");
-    // A check channel that was opened after it is answered: so the half one has been taken in.
-    CheckChannel::new(&address.to_string(), CLUSTER, NODE, Tls::clear()).check(by_view(1)).await.expect("answers");
+    let mut stalled = TcpStream::connect(address).await.expect("connects");
+    stalled.write_all(&frame::MAGIC).await.expect("sent");
+    // A later channel gets a response, so the server has also accepted the stalled one.
+    CheckChannel::new(&address.to_string(), CLUSTER, NODE, Tls::plaintext())
+        .check(request_for_view(1))
+        .await
+        .expect("the check should succeed");
     stop.cancel();
-    // Less than whoever opens a check channel is given.
-    timeout(Duration::from_secs(8), channels).await.expect("it ends at once").expect("no panic");
+    // Shorter than the server's handshake timeout.
+    timeout(Duration::from_secs(8), channels).await.expect("the server should stop promptly").expect("no panic");
 }
 
 #[tokio::test]
-async fn whoever_speaks_something_else_is_handed_on_with_all_that_was_said() {
+async fn other_protocol_is_forwarded_with_its_bytes_intact() {
     let stop = CancellationToken::new();
-    let (address, mut others) = node(Echo::default(), &stop).await;
-    let mut caller = TcpStream::connect(&address).await.expect("connects");
-    caller.write_all(b"PRI * HTTP/2.0").await.expect("sent");
-    let mut handed_on = timeout(LONG, others.recv()).await.expect("in time").expect("one");
-    let mut said = [0; 14];
-    timeout(LONG, handed_on.read_exact(&mut said)).await.expect("in time").expect("all of it");
-    assert_eq!(&said, b"PRI * HTTP/2.0");
+    let (address, mut others) = start_server(EchoHandler::default(), &stop).await;
+    let mut client = TcpStream::connect(&address).await.expect("connects");
+    client.write_all(b"PRI * HTTP/2.0").await.expect("sent");
+    let mut forwarded = timeout(TIMEOUT, others.recv()).await.expect("in time").expect("a forwarded connection");
+    let mut preface = [0; 14];
+    timeout(TIMEOUT, forwarded.read_exact(&mut preface)).await.expect("in time").expect("the full preface");
+    assert_eq!(&preface, b"PRI * HTTP/2.0");
 }

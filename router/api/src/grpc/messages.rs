@@ -15,10 +15,10 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 use tracing::Instrument;
 
-use super::coded;
+use super::status_with_reason;
 
-/// Progress events that wait for a slow client. Further ones are dropped, except for the result.
-const EVENTS: usize = 64;
+/// How many progress events are buffered for a slow client. Further events are dropped, but never the result.
+const EVENT_BUFFER: usize = 64;
 
 /// The messages of a server stream.
 pub type Responses<T> = BoxStream<'static, Result<T, Status>>;
@@ -48,7 +48,8 @@ impl<T: Message + Default> Stream for Requests<T> {
 
 /// Decodes a request. gRPC specifies INTERNAL for a message that cannot be parsed.
 pub fn decode<T: Message + Default>(bytes: Bytes) -> Result<T, Status> {
-    T::decode(bytes).map_err(|why| coded(Status::internal(why.to_string()), reason!("malformed_request")))
+    T::decode(bytes)
+        .map_err(|error| status_with_reason(Status::internal(error.to_string()), reason!("malformed_request")))
 }
 
 /// Encodes the response of a unary RPC.
@@ -65,12 +66,12 @@ pub fn encode_stream<T: Message + 'static>(responses: Responses<T>) -> Responses
 pub fn with_progress<T: Send + 'static, F: Future<Output = crate::Result<T>> + Send>(
     work: impl FnOnce(mpsc::Sender<Result<T, Status>>) -> F + Send + 'static,
 ) -> Responses<T> {
-    let (sender, events) = mpsc::channel(EVENTS);
+    let (sender, events) = mpsc::channel(EVENT_BUFFER);
     let task = async move {
-        let last = work(sender.clone()).await.map_err(Status::from);
+        let result = work(sender.clone()).await.map_err(Status::from);
         // The client may have disconnected. The outcome is also logged.
-        let _ = sender.send(last).await;
+        let _ = sender.send(result).await;
     };
-    tokio::spawn(actor::along(task).in_current_span());
+    tokio::spawn(actor::inherit(task).in_current_span());
     ReceiverStream::new(events).boxed()
 }

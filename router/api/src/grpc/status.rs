@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use dnc_core::failure::{Failure, Kind, millis};
+use dnc_core::failure::{Failure, FailureKind, ceil_millis};
 use dnc_diagnostic::Reason;
 use dnc_proto::status::{with_failure, with_reason};
 use dnc_proto::{PUSHBACK_KEY, REQUEST_ID_KEY};
@@ -18,21 +18,21 @@ const MAX_MESSAGE_BYTES: usize = 2_000;
 /// A longer parameter is left out, for the same reason.
 const MAX_PARAM_BYTES: usize = 300;
 
-/// A failure as a status, counted.
+/// Converts a failure to a status, and counts it in the error metric.
 pub fn status(failure: &dyn Failure) -> Status {
     let code = match failure.kind() {
-        Kind::Invalid => Code::InvalidArgument,
-        Kind::Unauthenticated => Code::Unauthenticated,
-        Kind::Forbidden => Code::PermissionDenied,
-        Kind::NotFound => Code::NotFound,
-        Kind::Precondition => Code::FailedPrecondition,
-        Kind::Exists => Code::AlreadyExists,
-        Kind::Aborted => Code::Aborted,
-        Kind::Exhausted => Code::ResourceExhausted,
-        Kind::Unavailable => Code::Unavailable,
-        Kind::Internal => Code::Internal,
+        FailureKind::Invalid => Code::InvalidArgument,
+        FailureKind::Unauthenticated => Code::Unauthenticated,
+        FailureKind::Forbidden => Code::PermissionDenied,
+        FailureKind::NotFound => Code::NotFound,
+        FailureKind::Precondition => Code::FailedPrecondition,
+        FailureKind::Exists => Code::AlreadyExists,
+        FailureKind::Aborted => Code::Aborted,
+        FailureKind::Exhausted => Code::ResourceExhausted,
+        FailureKind::Unavailable => Code::Unavailable,
+        FailureKind::Internal => Code::Internal,
     };
-    telemetry::error(Api::Grpc, code_name(code));
+    telemetry::count_error(Api::Grpc, code_name(code));
     let (mut message, mut reason) = (failure.to_string(), failure.reason());
     if message.len() > MAX_MESSAGE_BYTES {
         // A warning can follow a long list of rows, so the end is kept too.
@@ -45,13 +45,13 @@ pub fn status(failure: &dyn Failure) -> Status {
     if let Some(wait) = failure.retry_after() {
         details.set_retry_info(Some(wait));
         // gRPC's built-in retries read only this.
-        metadata.insert(PUSHBACK_KEY, AsciiMetadataValue::from(millis(wait)));
+        metadata.insert(PUSHBACK_KEY, AsciiMetadataValue::from(ceil_millis(wait)));
     }
     with_reason(&Status::with_error_details_and_metadata(code, message, details, metadata), reason)
 }
 
 /// Adds a reason to a status of the transport, whose code gRPC prescribes.
-pub fn coded(status: Status, reason: Reason) -> Status {
+pub fn status_with_reason(status: Status, reason: Reason) -> Status {
     with_reason(&Status::with_error_details(status.code(), status.message(), error_info(&reason)), reason)
 }
 
@@ -74,8 +74,8 @@ fn code_name(code: Code) -> &'static str {
     }
 }
 
-/// An error that names its request.
-pub fn named_error(mut status: Status, request_id: &str) -> Status {
+/// Adds the request ID to a status's metadata.
+pub fn status_with_request_id(mut status: Status, request_id: &str) -> Status {
     if let Ok(id) = MetadataValue::<Ascii>::try_from(request_id) {
         status.metadata_mut().insert(REQUEST_ID_KEY, id);
     }

@@ -1,7 +1,7 @@
 //! The REST side of a service: route groups, extractors, errors and shared OpenAPI parameters.
 
+mod extract;
 pub mod problem;
-mod read;
 mod schemas;
 mod write_id;
 
@@ -11,8 +11,8 @@ use dnc_diagnostic::{AdviceTable, Diagnostic};
 pub use dnc_proto::json::{AreaText, IdText, NameText, PhoneText};
 use utoipa_axum::router::OpenApiRouter;
 
+pub use self::extract::{Body, NamePath, OptionalBody, Params, PhonePath, Tenant, media_type};
 pub use self::problem::{Problem, body_problem, parameter_problem};
-pub use self::read::{Body, NamePath, OptionalBody, Params, PhonePath, Tenant, essence};
 pub use self::schemas::{Binary, KeyHeader, RegistryPath, TenantHeader};
 pub use self::write_id::{IDEMPOTENCY_KEY, WriteId};
 
@@ -32,7 +32,7 @@ pub const SOCKET_PATH: &str = "/ws/dnc";
 pub struct Routes {
     /// Subject to the router's request timeout.
     pub brief: Vec<OpenApiRouter>,
-    /// The same, and an `Idempotency-Key` is bound to the request's content.
+    /// Like `brief`, and an `Idempotency-Key` is also bound to the request's content.
     pub keyed: Vec<OpenApiRouter>,
     /// Uploads, downloads and other operations that limit their own time.
     pub long: Vec<OpenApiRouter>,
@@ -40,7 +40,8 @@ pub struct Routes {
     pub interceptors: Vec<Interceptor>,
 }
 
-/// Sees a request before it is admitted, and can ask to see its response, even if that is a rejection by the server.
+/// Inspects a request before admission. The filter that it may return sees the response, even if the server rejects the
+/// request.
 pub type Interceptor = Box<dyn Fn(&mut Request) -> Option<ResponseFilter> + Send + Sync>;
 
 /// Observes or replaces a complete response.

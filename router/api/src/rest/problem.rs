@@ -1,7 +1,7 @@
-//! Errors of REST: RFC 9457, `application/problem+json`.
+//! REST errors as RFC 9457 problem details (`application/problem+json`).
 //!
-//! A handler returns a [`Problem`]; the server writes it out, because only there the id of the
-//! request is known, and makes one of whatever else went wrong below it. So every error has this form.
+//! A handler returns a [`Problem`], and the server serializes it, because only the server knows the request ID. The
+//! server also converts any other error response from an inner layer, so every error has this format.
 
 mod code;
 #[cfg(test)]
@@ -13,8 +13,8 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use dnc_core::failure::{Failure, Invalid, Kind, millis};
-use dnc_core::release::TooOld;
+use dnc_core::failure::{Failure, FailureKind, InvalidField, ceil_millis};
+use dnc_core::release::ReleaseTooOldError;
 use dnc_diagnostic::{Param, Reason, reason};
 use dnc_proto::{RETRY_AFTER_MS, v1};
 use serde::Serialize;
@@ -27,11 +27,11 @@ use crate::Error;
 /// The media type of every error.
 pub const MEDIA_TYPE: &str = "application/problem+json";
 
-/// What rooms call the field that holds a phone number.
-const PHONE_NUMBER: &str = "phone_number";
+/// The name that services use for a phone number field.
+const PHONE_NUMBER_FIELD: &str = "phone_number";
 
-/// How long to wait before trying again, where nobody knows better.
-const PATIENCE: Duration = Duration::from_secs(1);
+/// The retry delay if the failure does not specify one.
+const DEFAULT_RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// An error (RFC 9457), with a machine-readable code and the request ID.
 #[derive(Clone, Debug, Serialize, ToSchema)]
@@ -61,7 +61,7 @@ pub struct Problem {
     /// Errors in individual fields, parameters or headers.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     errors: Vec<Fault>,
-    /// When it is worth trying again.
+    /// Sent in the `Retry-After` header.
     #[serde(skip)]
     #[schema(ignore)]
     retry_after: Option<Duration>,
@@ -85,7 +85,7 @@ struct Fault {
 impl Problem {
     fn new(code: Code, reason: Reason, message: impl Into<String>) -> Self {
         let diagnostic = reason.message(message);
-        let later = matches!(code, Code::TooMuch | Code::Unavailable | Code::NotReady);
+        let is_retryable = matches!(code, Code::TooMuch | Code::Unavailable | Code::NotReady);
         Self {
             r#type: format!("urn:dnc:problem:{}", code.as_str()),
             title: code.title(),
@@ -97,70 +97,72 @@ impl Problem {
             code,
             request_id: String::new(),
             errors: Vec::new(),
-            retry_after: later.then_some(PATIENCE),
+            retry_after: is_retryable.then_some(DEFAULT_RETRY_AFTER),
             import: None,
         }
     }
 
-    /// The problem that a failure is.
-    pub fn of(failure: &dyn Failure) -> Self {
+    /// Converts a service's failure.
+    pub fn from_failure(failure: &dyn Failure) -> Self {
         let code = match failure.kind() {
-            Kind::Invalid => Code::InvalidRequest,
-            Kind::Unauthenticated => Code::NotAuthenticated,
-            Kind::Forbidden => Code::NotAllowed,
-            Kind::NotFound => Code::NotFound,
-            Kind::Precondition => Code::NotPossible,
-            Kind::Exists => Code::ExistsAlready,
-            Kind::Aborted => Code::Overtaken,
-            Kind::Exhausted => Code::TooMuch,
-            Kind::Unavailable => Code::Unavailable,
-            Kind::Internal => Code::Fault,
+            FailureKind::Invalid => Code::InvalidRequest,
+            FailureKind::Unauthenticated => Code::NotAuthenticated,
+            FailureKind::Forbidden => Code::NotAllowed,
+            FailureKind::NotFound => Code::NotFound,
+            FailureKind::Precondition => Code::NotPossible,
+            FailureKind::Exists => Code::ExistsAlready,
+            FailureKind::Aborted => Code::Overtaken,
+            FailureKind::Exhausted => Code::TooMuch,
+            FailureKind::Unavailable => Code::Unavailable,
+            FailureKind::Internal => Code::Fault,
         };
         let mut problem = Self::new(code, failure.reason(), failure.to_string());
         problem.retry_after = failure.retry_after().or(problem.retry_after);
         problem
     }
 
-    /// A parameter or header is wrong.
-    pub fn field(pointer: impl Into<String>, why: &Invalid) -> Self {
-        let mut problem = Self::of(why);
-        problem.errors.push(Fault { pointer: pointer.into(), detail: why.detail.clone() });
+    /// An invalid parameter or header.
+    pub fn field(pointer: impl Into<String>, error: &InvalidField) -> Self {
+        let mut problem = Self::from_failure(error);
+        problem.errors.push(Fault { pointer: pointer.into(), detail: error.detail.clone() });
         problem
     }
 
-    /// The problem that a failure is; a field that is wrong lies in the body. Rooms name nested ones with a dot.
+    /// Converts a failure whose invalid field, if any, is in the body. Services name nested fields with dots.
     pub fn in_body(failure: impl Failure) -> Self {
-        Self::at(&failure, |field| format!("#/{}", field.replace('.', "/")))
+        Self::with_pointer(&failure, |field| format!("#/{}", field.replace('.', "/")))
     }
 
-    /// The problem that a failure is; a field that is wrong is a parameter, or a number in the path.
+    /// Converts a failure whose invalid field, if any, is a parameter or the phone number in the path.
     pub fn in_parameters(failure: impl Failure) -> Self {
-        Self::at(&failure, |field| if field == PHONE_NUMBER { "phone".into() } else { field.into() })
+        Self::with_pointer(&failure, |field| if field == PHONE_NUMBER_FIELD { "phone".into() } else { field.into() })
     }
 
-    fn at(failure: &dyn Failure, pointer: fn(&str) -> String) -> Self {
-        match failure.invalid() {
-            Some(why) if why.field == PHONE_NUMBER => Self::not_a_number(&pointer(why.field), &why.detail),
-            Some(why) => Self::field(pointer(why.field), why),
-            None => Self::of(failure),
+    fn with_pointer(failure: &dyn Failure, pointer: fn(&str) -> String) -> Self {
+        match failure.invalid_field() {
+            Some(error) if error.field == PHONE_NUMBER_FIELD => {
+                Self::invalid_number(&pointer(error.field), &error.detail)
+            }
+            Some(error) => Self::field(pointer(error.field), error),
+            None => Self::from_failure(failure),
         }
     }
 
-    /// The same problem, with what is wrong where.
-    pub fn with_faults<'a>(mut self, faults: impl IntoIterator<Item = (String, &'a Invalid)>) -> Self {
-        let fault = |(pointer, why): (String, &Invalid)| Fault { pointer, detail: why.detail.clone() };
-        self.errors.extend(faults.into_iter().map(fault));
+    /// Adds field errors, each with its pointer.
+    pub fn with_field_errors<'a>(mut self, errors: impl IntoIterator<Item = (String, &'a InvalidField)>) -> Self {
+        let to_fault = |(pointer, error): (String, &InvalidField)| Fault { pointer, detail: error.detail.clone() };
+        self.errors.extend(errors.into_iter().map(to_fault));
         self
     }
 
-    /// A text that should have been a number.
-    pub fn not_a_number(pointer: &str, message: &str) -> Self {
+    /// The value at `pointer` is not a valid phone number.
+    pub fn invalid_number(pointer: &str, message: &str) -> Self {
         let mut problem = Self::new(Code::InvalidNumber, reason!("invalid_number"), message);
         problem.errors.push(Fault { pointer: pointer.into(), detail: message.into() });
         problem
     }
 
-    /// The request cannot be read.
+    /// The request cannot be parsed.
     pub fn malformed(detail: impl Into<String>) -> Self {
         Self::new(Code::MalformedRequest, reason!("malformed_request"), detail)
     }
@@ -170,9 +172,9 @@ impl Problem {
         Self::new(Code::MalformedRequest, reason!("malformed_request", field), detail)
     }
 
-    /// The body is not of the media type that is wanted.
-    pub fn wrong_media_type(wanted: &str) -> Self {
-        Self::new(Code::WrongMediaType, reason!("unsupported_media_type"), format!("the body must be {wanted}"))
+    /// The body does not have the expected media type.
+    pub fn wrong_media_type(expected: &str) -> Self {
+        Self::new(Code::WrongMediaType, reason!("unsupported_media_type"), format!("the body must be {expected}"))
     }
 
     /// The body is larger than allowed.
@@ -185,34 +187,34 @@ impl Problem {
     }
 
     /// The body would need too much memory when parsed.
-    pub fn too_many_items(why: dnc_pipeline::TooLarge) -> Self {
-        Self::new(Code::BodyTooLarge, reason!("too_many_items"), why.to_string())
+    pub fn too_many_items(error: dnc_pipeline::TooLarge) -> Self {
+        Self::new(Code::BodyTooLarge, reason!("too_many_items"), error.to_string())
     }
 
-    /// Nothing of this name.
+    /// The path or resource does not exist.
     pub fn not_found(detail: impl Into<String>) -> Self {
         Self::new(Code::NotFound, reason!("not_found"), detail)
     }
 
-    /// A page of a site that nobody named wants to change something.
-    pub fn foreign_page() -> Self {
-        let why = "cross-origin writes and event subscriptions are not allowed unless the origin is listed in the \
+    /// A web page whose origin is not allowed attempted a write or an event subscription.
+    pub fn origin_not_allowed() -> Self {
+        let message = "cross-origin writes and event subscriptions are not allowed unless the origin is listed in the \
             router setting `allowed_origins`";
-        Self::new(Code::ForeignPage, reason!("origin_not_allowed"), why)
+        Self::new(Code::ForeignPage, reason!("origin_not_allowed"), message)
     }
 
-    /// The gate says no.
-    pub fn call_stopped(why: String) -> Self {
-        Self::new(Code::CallStopped, reason!("call_blocked"), why)
+    /// The gate denied the phone call.
+    pub fn call_blocked(message: String) -> Self {
+        Self::new(Code::CallStopped, reason!("call_blocked"), message)
     }
 
-    /// Its word for programs.
+    /// The machine-readable error code.
     pub fn code(&self) -> &'static str {
         self.code.as_str()
     }
 
-    /// The body is packed.
-    pub fn packed_body() -> Self {
+    /// The body has a `Content-Encoding`, which is not supported.
+    pub fn compressed_body() -> Self {
         Self::new(
             Code::WrongMediaType,
             reason!("unsupported_encoding"),
@@ -229,15 +231,15 @@ impl Problem {
         )
     }
 
-    /// The key stands for another request.
-    pub fn key_taken() -> Self {
-        let why = "this Idempotency-Key was already used with a different body or parameters; use a new key for a new \
+    /// The `Idempotency-Key` was already used for a different request.
+    pub fn idempotency_key_reused() -> Self {
+        let message = "this Idempotency-Key was already used with a different body or parameters; use a new key for a new \
             request";
-        Self::new(Code::KeyTaken, reason!("request_id_reused"), why)
+        Self::new(Code::KeyTaken, reason!("request_id_reused"), message)
     }
 
-    /// It is not known what the key stands for.
-    pub fn no_claim() -> Self {
+    /// The `Idempotency-Key` could not be reserved, so it is unknown whether another request has used it.
+    pub fn idempotency_key_unavailable() -> Self {
         Self::new(
             Code::Unavailable,
             reason!("write_not_applied"),
@@ -245,12 +247,12 @@ impl Problem {
         )
     }
 
-    /// The request was not complete in time, or not answered.
-    pub fn too_slow() -> Self {
+    /// The request was not received or not completed in time.
+    pub fn timed_out() -> Self {
         Self::new(Code::TooSlow, reason!("timed_out"), "the request timed out")
     }
 
-    /// This router cannot answer yet.
+    /// This router is still starting.
     pub fn not_ready() -> Self {
         Self::new(
             Code::NotReady,
@@ -259,13 +261,13 @@ impl Problem {
         )
     }
 
-    /// This router does not answer any more: the cluster has gone on without its release.
-    pub fn too_old(why: TooOld) -> Self {
-        Self::new(Code::NotReady, reason!("release_too_old"), why.to_string())
+    /// This router has stopped serving, because the cluster was upgraded beyond its release.
+    pub fn release_too_old(error: ReleaseTooOldError) -> Self {
+        Self::new(Code::NotReady, reason!("release_too_old"), error.to_string())
     }
 
-    /// An answer that somebody below gave without a word, by its status.
-    fn wordless(status: StatusCode) -> Self {
+    /// The problem for an error response from an inner layer that has only a status.
+    fn from_status(status: StatusCode) -> Self {
         let code = match status {
             StatusCode::NOT_FOUND => Code::NotFound,
             StatusCode::METHOD_NOT_ALLOWED => Code::WrongMethod,
@@ -280,26 +282,26 @@ impl Problem {
         Self::new(code, reason!("unspecified"), "the request could not be processed")
     }
 
-    fn write(mut self, request_id: &str, headers: &mut HeaderMap) -> Body {
+    fn into_body(mut self, request_id: &str, headers: &mut HeaderMap) -> Body {
         request_id.clone_into(&mut self.request_id);
-        // An empty body may have been measured already.
+        // `Content-Length` may already have been set for the empty body.
         headers.remove(header::CONTENT_LENGTH);
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(MEDIA_TYPE));
         if let Some(wait) = self.retry_after {
             let seconds = wait.as_secs() + u64::from(wait.subsec_nanos() > 0);
             headers.insert(header::RETRY_AFTER, seconds.into());
-            headers.insert(HeaderName::from_static(RETRY_AFTER_MS), millis(wait).into());
+            headers.insert(HeaderName::from_static(RETRY_AFTER_MS), ceil_millis(wait).into());
         }
         if self.status == StatusCode::UNAUTHORIZED {
-            // As RFC 9110 wants it, section 15.5.2.
+            // Required by RFC 9110, section 15.5.2.
             headers.entry(header::WWW_AUTHENTICATE).or_insert(HeaderValue::from_static("Bearer"));
         }
-        Body::from(serde_json::to_vec(&self).expect("texts and numbers are JSON"))
+        Body::from(serde_json::to_vec(&self).expect("strings and integers always serialize"))
     }
 }
 
 impl IntoResponse for Problem {
-    /// Only marks the response: [`complete`] writes it.
+    /// Only attaches the problem to the response; [`render`] writes the body.
     fn into_response(self) -> Response {
         let mut response = self.status.into_response();
         response.extensions_mut().insert(self);
@@ -314,28 +316,28 @@ pub fn parameter_problem(Error(mut details): Error) -> Problem {
 
 /// The problem of an operation whose request came from the body, except for the fields `in_path`.
 pub fn body_problem(Error(mut details): Error, in_path: &[&str]) -> Problem {
-    if details.invalid().is_some_and(|why| in_path.contains(&why.field)) {
+    if details.invalid_field().is_some_and(|error| in_path.contains(&error.field)) {
         return parameter_problem(Error(details));
     }
     Problem { import: details.import.take().map(Box::new), ..Problem::in_body(*details) }
 }
 
-/// Writes out the problem of an answer that is an error. Other answers stay as they are.
-pub fn complete(mut response: Response, request_id: &str) -> Response {
+/// Writes the problem body of an error response. Other responses are returned unchanged.
+pub fn render(mut response: Response, request_id: &str) -> Response {
     let status = response.status();
     if !status.is_client_error() && !status.is_server_error() {
         return response;
     }
-    let problem = response.extensions_mut().remove::<Problem>().unwrap_or_else(|| Problem::wordless(status));
+    let problem = response.extensions_mut().remove::<Problem>().unwrap_or_else(|| Problem::from_status(status));
     let status = problem.status;
-    let body = problem.write(request_id, response.headers_mut());
+    let body = problem.into_body(request_id, response.headers_mut());
     *response.status_mut() = status;
     *response.body_mut() = body;
     response
 }
 
-fn number<S: serde::Serializer>(status: &StatusCode, to: S) -> Result<S::Ok, S::Error> {
-    to.serialize_u16(status.as_u16())
+fn number<S: serde::Serializer>(status: &StatusCode, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_u16(status.as_u16())
 }
 
 #[cfg(test)]
@@ -343,13 +345,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_refused_without_a_word_is_a_problem_too() {
+    fn bare_error_status_becomes_a_problem() {
         let bare = StatusCode::PAYLOAD_TOO_LARGE.into_response();
-        let response = complete(bare, "r");
+        let response = render(bare, "r");
         assert_eq!(response.status(), StatusCode::PAYLOAD_TOO_LARGE);
         assert_eq!(response.headers()[header::CONTENT_TYPE], MEDIA_TYPE);
-        let odd = StatusCode::IM_A_TEAPOT.into_response();
-        assert_eq!(complete(odd, "r").status(), StatusCode::BAD_REQUEST);
+        let unmapped = StatusCode::IM_A_TEAPOT.into_response();
+        assert_eq!(render(unmapped, "r").status(), StatusCode::BAD_REQUEST);
     }
 
     #[derive(Debug, thiserror::Error)]
@@ -363,8 +365,8 @@ mod tests {
     }
 
     impl Failure for Busy {
-        fn kind(&self) -> Kind {
-            Kind::Exhausted
+        fn kind(&self) -> FailureKind {
+            FailureKind::Exhausted
         }
 
         fn retry_after(&self) -> Option<Duration> {
@@ -373,15 +375,15 @@ mod tests {
     }
 
     #[test]
-    fn what_passes_says_when_to_try_again_in_whole_seconds_and_exactly() {
+    fn transient_error_has_retry_delay_in_seconds_and_milliseconds() {
         let exact = |micros| Some(Duration::from_micros(micros));
-        for (wait, said, ms) in [(None, "1", "1000"), (exact(1_500_000), "2", "1500"), (exact(30_001), "1", "31")] {
-            let response = complete(Problem::of(&Busy(wait)).into_response(), "r");
+        for (wait, seconds, ms) in [(None, "1", "1000"), (exact(1_500_000), "2", "1500"), (exact(30_001), "1", "31")] {
+            let response = render(Problem::from_failure(&Busy(wait)).into_response(), "r");
             assert_eq!(response.status(), StatusCode::TOO_MANY_REQUESTS);
-            assert_eq!(response.headers()[header::RETRY_AFTER], said);
+            assert_eq!(response.headers()[header::RETRY_AFTER], seconds);
             assert_eq!(response.headers()[RETRY_AFTER_MS], ms);
         }
-        let never = Problem::malformed("x").into_response();
-        assert!(!complete(never, "r").headers().contains_key(header::RETRY_AFTER));
+        let permanent = Problem::malformed("x").into_response();
+        assert!(!render(permanent, "r").headers().contains_key(header::RETRY_AFTER));
     }
 }

@@ -1,11 +1,12 @@
-//! What many handlers share: the headers and the path that they read. The tests hold texts of a known form against what is read.
+//! OpenAPI descriptions of the headers and path parameters that many handlers share. The tests verify that the
+//! documented patterns and lengths match the parsers.
 
 use utoipa::{IntoParams, ToSchema};
 
 /// The header that names the tenant.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Header)]
-#[expect(dead_code, reason = "describes what `read::Tenant` reads")]
+#[expect(dead_code, reason = "describes what `extract::Tenant` reads")]
 pub struct TenantHeader {
     /// The tenant. Defaults to the API key's tenant, or otherwise to `default`.
     #[param(
@@ -18,7 +19,7 @@ pub struct TenantHeader {
     tenant: Option<String>,
 }
 
-/// The header that makes a write safe to repeat.
+/// The header that makes a write idempotent.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Header)]
 #[expect(dead_code, reason = "describes what `write_id::WriteId` reads")]
@@ -32,7 +33,7 @@ pub struct KeyHeader {
 /// The registry in the path.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Path)]
-#[expect(dead_code, reason = "describes what `read::NamePath` reads")]
+#[expect(dead_code, reason = "describes what `extract::NamePath` reads")]
 pub struct RegistryPath {
     /// The registry's name or numeric ID.
     #[param(min_length = 1, max_length = 64, pattern = "^[a-z0-9][a-z0-9._-]*$")]
@@ -49,21 +50,21 @@ mod tests {
     use dnc_core::area::Area;
     use dnc_core::ids::RequestId;
     use dnc_core::number::PhoneNumber;
-    use dnc_core::place::Place;
+    use dnc_core::place::Jurisdiction;
     use dnc_proto::json::{AREA_PATTERN, ID_PATTERN, NameText, PHONE_PATTERN, PhoneText};
     use proptest::prelude::*;
     use regex::Regex;
     use utoipa::PartialSchema;
 
     #[test]
-    fn the_longest_texts_are_those_that_are_read() {
-        let longest = |schema| serde_json::to_value(schema).expect("JSON")["maxLength"].take();
-        assert_eq!(longest(PhoneText::schema()), dnc_core::number::MAX_QUERY_CHARS);
-        assert_eq!(longest(NameText::schema()), dnc_core::registry::MAX_NAME);
+    fn max_lengths_match_the_parsers() {
+        let max_length = |schema| serde_json::to_value(schema).expect("JSON")["maxLength"].take();
+        assert_eq!(max_length(PhoneText::schema()), dnc_core::number::MAX_QUERY_CHARS);
+        assert_eq!(max_length(NameText::schema()), dnc_core::registry::MAX_NAME_LEN);
     }
 
     #[test]
-    fn the_pattern_of_an_area_matches_what_is_read() {
+    fn area_pattern_matches_the_parser() {
         let pattern = Regex::new(AREA_PATTERN).expect("a pattern");
         for code in 0..12_000_u32 {
             for text in [code.to_string(), format!("+{code}"), format!("{code:03}"), format!("+{code:04}")] {
@@ -72,10 +73,14 @@ mod tests {
         }
         for country in ["US", "CA"] {
             assert!(pattern.is_match(country));
-            for part in
+            for subdivision in
                 ('A'..='Z').flat_map(|first| ('A'..='Z').map(move |second| format!("{country}-{first}{second}")))
             {
-                assert_eq!(pattern.is_match(&part), part.parse::<Place>().is_ok(), "{part}");
+                assert_eq!(
+                    pattern.is_match(&subdivision),
+                    subdivision.parse::<Jurisdiction>().is_ok(),
+                    "{subdivision}"
+                );
             }
         }
     }
@@ -84,13 +89,13 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(2_000))]
 
         #[test]
-        fn the_pattern_of_a_number_matches_what_is_read(text in r"(\+?1?[0-9]{10})|(\+[0-9]{5,17})|([0-9+]{0,16})") {
+        fn phone_pattern_matches_the_parser(text in r"(\+?1?[0-9]{10})|(\+[0-9]{5,17})|([0-9+]{0,16})") {
             let pattern = Regex::new(PHONE_PATTERN).expect("a pattern");
             prop_assert_eq!(pattern.is_match(&text), PhoneNumber::parse(&text).is_ok(), "{}", text);
         }
 
         #[test]
-        fn what_the_pattern_of_an_id_matches_is_read(text in ID_PATTERN.trim_start_matches('^').trim_end_matches('$')) {
+        fn ids_that_match_the_pattern_parse(text in ID_PATTERN.trim_start_matches('^').trim_end_matches('$')) {
             prop_assert!(text.is_empty() || text.parse::<RequestId>().is_ok(), "{}", text);
         }
     }

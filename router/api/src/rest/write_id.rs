@@ -1,39 +1,38 @@
-//! `Idempotency-Key`: a write that is repeated with the same key is done once.
+//! `Idempotency-Key`: a write that is retried with the same key is applied only once.
 
 use std::fmt;
 
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method};
-use dnc_core::failure::Invalid;
+use dnc_core::failure::InvalidField;
 use dnc_core::ids::{RequestId, TenantId};
 use sha2::{Digest, Sha256};
 use uuid::Builder;
 
+use super::extract::call;
 use super::problem::Problem;
-use super::read::call;
 
-/// The header, as HTTP libraries name it.
+/// The header's name, in the lowercase form that HTTP libraries use.
 pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
 
-/// Longest key, bytes.
-const MAX_KEY: usize = 128;
+const MAX_KEY_BYTES: usize = 128;
 
-/// The request id that the header `Idempotency-Key` stands for; none without the header.
+/// The request ID derived from the `Idempotency-Key` header, or `None` without that header.
 ///
-/// The same key of the same tenant for the same method and path is always the same id, on every
-/// router, so the shard recognises a repetition; the same key elsewhere is another id.
+/// The same key, tenant, method and path give the same ID on every router, so the shard recognizes a retry. The same
+/// key with another tenant, method or path gives a different ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WriteId(pub Option<RequestId>);
 
 // === impl WriteId ===
 
 impl WriteId {
-    fn of(tenant: TenantId, method: &Method, path: &str, key: &[u8]) -> Self {
+    fn from_key(tenant: TenantId, method: &Method, path: &str, key: &[u8]) -> Self {
         let mut hash = Sha256::new();
         hash.update(b"dnc idempotency key 1");
         hash.update(tenant.0.to_be_bytes());
-        // None of these can hold a zero byte, so no two requests run together.
+        // No part can contain a zero byte, so the concatenation is unambiguous.
         for part in [method.as_str().as_bytes(), path.as_bytes(), key] {
             hash.update(part);
             hash.update([0]);
@@ -44,29 +43,29 @@ impl WriteId {
         Self(Some(RequestId(Builder::from_custom_bytes(id).into_uuid().as_u128())))
     }
 
-    /// The same as [`Self::or_given`], as rooms take it: empty where neither says an id.
-    pub fn named(self, request_id: &str) -> Result<String, Invalid> {
-        self.or_given(request_id).map(|id| WriteId(id).to_string())
+    /// Like [`Self::or_explicit`], in the string form that services take: empty if there is no ID.
+    pub fn named(self, request_id: &str) -> Result<String, InvalidField> {
+        self.or_explicit(request_id).map(|id| WriteId(id).to_string())
     }
 
-    /// The id of a request that can also name itself in its body or parameters, in the field
-    /// `request_id`. If both do, they must mean the same.
-    pub fn or_given(self, request_id: &str) -> Result<Option<RequestId>, Invalid> {
+    /// The ID of a request that can also have an explicit `request_id` in its body or parameters. If it has both, they
+    /// must be equal.
+    pub fn or_explicit(self, request_id: &str) -> Result<Option<RequestId>, InvalidField> {
         if request_id.is_empty() {
             return Ok(self.0);
         }
-        let given = request_id.parse().map_err(|why| Invalid::new("request_id", format!("{why}")))?;
+        let explicit = request_id.parse().map_err(|error| InvalidField::new("request_id", format!("{error}")))?;
         match self.0 {
-            Some(own) if own != given => {
-                Err(Invalid::new("request_id", "conflicts with the Idempotency-Key header; send only one of them"))
+            Some(derived) if derived != explicit => {
+                Err(InvalidField::new("request_id", "conflicts with the Idempotency-Key header; send only one of them"))
             }
-            _ => Ok(Some(given)),
+            _ => Ok(Some(explicit)),
         }
     }
 }
 
 impl fmt::Display for WriteId {
-    /// Nothing, if there is none.
+    /// Writes nothing if there is no ID.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.map_or(Ok(()), |id| id.fmt(f))
     }
@@ -80,13 +79,13 @@ impl<S: Send + Sync> FromRequestParts<S> for WriteId {
         let Some(key) = keys.next().map(<[u8]>::to_vec) else {
             return Ok(Self(None));
         };
-        let plain = (1..=MAX_KEY).contains(&key.len()) && key.iter().all(u8::is_ascii_graphic);
-        if !plain || keys.next().is_some() {
-            let why = format!("must be a single key of 1 to {MAX_KEY} visible ASCII characters");
-            return Err(Problem::field("Idempotency-Key", &Invalid::new("Idempotency-Key", why)));
+        let is_valid = (1..=MAX_KEY_BYTES).contains(&key.len()) && key.iter().all(u8::is_ascii_graphic);
+        if !is_valid || keys.next().is_some() {
+            let error = format!("must be a single key of 1 to {MAX_KEY_BYTES} visible ASCII characters");
+            return Err(Problem::field("Idempotency-Key", &InvalidField::new("Idempotency-Key", error)));
         }
-        let tenant = call(parts).ticket.tenant_or_default().map_err(|why| Problem::of(&why))?;
-        Ok(Self::of(tenant, &parts.method, parts.uri.path(), &key))
+        let tenant = call(parts).ticket.tenant_or_default().map_err(|error| Problem::from_failure(&error))?;
+        Ok(Self::from_key(tenant, &parts.method, parts.uri.path(), &key))
     }
 }
 
@@ -97,11 +96,11 @@ mod tests {
     use super::*;
 
     fn id(tenant: u32, method: &Method, path: &str, key: &str) -> WriteId {
-        WriteId::of(TenantId(tenant), method, path, key.as_bytes())
+        WriteId::from_key(TenantId(tenant), method, path, key.as_bytes())
     }
 
     #[test]
-    fn a_key_stands_for_one_request_of_one_tenant() {
+    fn id_depends_on_tenant_method_path_and_key() {
         let first = id(1, &Method::POST, "/a", "k");
         assert_eq!(first, id(1, &Method::POST, "/a", "k"));
         for other in [
@@ -115,24 +114,24 @@ mod tests {
         }
     }
 
-    /// Frozen: a retry may reach a router of another release.
+    /// The derivation must never change: a retry may reach a router of another release.
     #[test]
-    fn a_key_stands_for_this_id() {
-        let WriteId(made) = id(1, &Method::POST, "/api/v1/dnc/internal", "order-17");
-        let uuid = Uuid::from_u128(made.expect("made").0);
+    fn derived_id_is_stable() {
+        let WriteId(derived) = id(1, &Method::POST, "/api/v1/dnc/internal", "order-17");
+        let uuid = Uuid::from_u128(derived.expect("a derived ID").0);
         assert_eq!(uuid.get_version_num(), 8);
         assert_eq!(uuid.to_string(), "94b11a17-f0f5-823b-8750-c8e6dbd4a55f");
     }
 
     #[test]
-    fn a_request_that_names_itself_twice_must_mean_the_same() {
-        let made = id(1, &Method::POST, "/a", "k");
-        assert_eq!(made.or_given("").expect("no other"), made.0);
-        assert_eq!(made.or_given(&made.to_string()).expect("the same"), made.0);
+    fn key_and_explicit_id_must_agree() {
+        let derived = id(1, &Method::POST, "/a", "k");
+        assert_eq!(derived.or_explicit("").expect("only the header"), derived.0);
+        assert_eq!(derived.or_explicit(&derived.to_string()).expect("equal IDs"), derived.0);
         let other = RequestId(7);
-        assert_eq!(WriteId(None).or_given(&other.to_string()).expect("only one"), Some(other));
-        assert_eq!(WriteId(None).or_given("").expect("none"), None);
-        assert_eq!(made.or_given(&other.to_string()).expect_err("two").field, "request_id");
-        assert_eq!(made.or_given("x").expect_err("no id").field, "request_id");
+        assert_eq!(WriteId(None).or_explicit(&other.to_string()).expect("only the explicit ID"), Some(other));
+        assert_eq!(WriteId(None).or_explicit("").expect("none"), None);
+        assert_eq!(derived.or_explicit(&other.to_string()).expect_err("conflicting IDs").field, "request_id");
+        assert_eq!(derived.or_explicit("x").expect_err("a malformed ID").field, "request_id");
     }
 }

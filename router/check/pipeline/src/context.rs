@@ -2,25 +2,25 @@
 
 use std::sync::Arc;
 
-use dnc_core::failure::{Invalid, MAX_ID_BYTES};
+use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::number::{NumberError, PhoneNumber};
 use dnc_core::policy::{Address, CallOptions};
 use dnc_core::verdict::CallScope;
 use dnc_proto::v1;
-use dnc_read::answer::Answer;
-use dnc_read::route::Judgements;
+use dnc_read::response::NumberResult;
+use dnc_read::route::Evaluations;
 use jiff::Timestamp;
 use tokio::time::Instant;
 
 use crate::admission::{Overloaded, count_rejection};
-use crate::evaluate::{Evaluation, Lookup, evaluate};
+use crate::evaluate::{Lookup, LookupResult, evaluate};
 use crate::{Api, AuditIds, CheckKind, Rejection, Session, Stages, Ticket, batch, telemetry};
 
 /// The memory for one number of a bulk check with its result and evidence, and for one of a packed check.
 const RESULT_BYTES: usize = 1_024;
 pub(crate) const PACKED_RESULT_BYTES: usize = 64;
 
-/// What a client says about its call. Every field may be empty.
+/// The client's description of the phone call. Every field may be empty.
 #[derive(Clone, Debug, Default)]
 pub struct CallDetails {
     /// The client's id of the call.
@@ -39,7 +39,7 @@ pub struct CallDetails {
     pub with_hours: bool,
 }
 
-/// Who checks, for which tenant, brand and campaign, and under which ids.
+/// An admitted request with its tenant, brand, campaign and audit IDs. All checks are methods of this type.
 #[derive(Clone)]
 pub struct RequestContext {
     pub(crate) ticket: Ticket,
@@ -59,10 +59,10 @@ pub struct BulkResult {
     /// The time of the check.
     pub checked_at: Timestamp,
     /// One for each input, in order.
-    pub items: Vec<Result<Answer, NumberError>>,
+    pub items: Vec<Result<NumberResult, NumberError>>,
 }
 
-/// The same in a few bytes per number.
+/// A compact [`BulkResult`] that takes a few bytes per number.
 #[derive(Clone, Debug)]
 pub struct PackedResult {
     /// The catalog revision of all results.
@@ -70,7 +70,7 @@ pub struct PackedResult {
     /// The time of the check.
     pub checked_at: Timestamp,
     /// One for each valid number, in order.
-    pub judgements: Judgements,
+    pub evaluations: Evaluations,
     /// The invalid numbers, with their positions, in ascending order.
     pub errors: Vec<(usize, NumberError)>,
 }
@@ -85,11 +85,11 @@ impl Ticket {
         for (field, text) in
             [("brand", &brand), ("campaign", &campaign), ("call_id", &call_id), ("checked_by", &checked_by)]
         {
-            Invalid::limit(field, text, MAX_ID_BYTES)?;
+            InvalidField::check_len(field, text, MAX_ID_BYTES)?;
         }
-        let given = |text: String| (!text.is_empty()).then_some(text);
-        let scope = CallScope { tenant, brand: given(brand), campaign: given(campaign) };
-        let options = options.as_ref().map(dnc_read::policy::options).transpose()?.unwrap_or_default();
+        let non_empty = |text: String| (!text.is_empty()).then_some(text);
+        let scope = CallScope { tenant, brand: non_empty(brand), campaign: non_empty(campaign) };
+        let options = options.as_ref().map(dnc_read::policy::parse_options).transpose()?.unwrap_or_default();
         Ok(RequestContext { ticket: self.clone(), scope, options, call_later, with_hours, call_id, checked_by })
     }
 }
@@ -119,8 +119,8 @@ impl RequestContext {
     }
 
     /// Checks one number. Concurrent single checks from all APIs and connections share their lookups.
-    pub async fn check(&self, number: PhoneNumber) -> Result<Answer, Rejection> {
-        self.confirmed(batch::single::check(self, number).await)
+    pub async fn check(&self, number: PhoneNumber) -> Result<NumberResult, Rejection> {
+        self.recheck_key(batch::single::check(self, number).await)
     }
 
     /// Checks many numbers against one catalog revision. `field` names them in the error if there are none or too many.
@@ -133,7 +133,7 @@ impl RequestContext {
         self.check_many(CheckKind::Bulk, texts.map(PhoneNumber::parse).collect(), &[], &[]).await
     }
 
-    /// The same for numbers that are given as integers, without an allocation per number.
+    /// Like [`Self::check_bulk`] for numbers that are given as integers, without an allocation per number.
     pub async fn check_packed(&self, field: &'static str, digits: &[u64]) -> Result<PackedResult, Rejection> {
         self.charge_bulk(field, digits.len(), PACKED_RESULT_BYTES)?;
         self.check_digits(digits, false).await
@@ -147,22 +147,22 @@ impl RequestContext {
 
     async fn check_digits(&self, digits: &[u64], is_scrub: bool) -> Result<PackedResult, Rejection> {
         let (mut numbers, mut errors) = (Vec::with_capacity(digits.len()), Vec::new());
-        for (at, digits) in digits.iter().enumerate() {
-            match PhoneNumber::asked(*digits) {
+        for (index, digits) in digits.iter().enumerate() {
+            match PhoneNumber::from_u64_strict(*digits) {
                 Ok(number) => numbers.push(number),
-                Err(error) => errors.push((at, error)),
+                Err(error) => errors.push((index, error)),
             }
         }
-        let Evaluation { revision, checked_at, judgements } =
-            if !is_scrub && errors.is_empty() && batch::packed::takes(self, numbers.len()) {
+        let LookupResult { revision, checked_at, evaluations } =
+            if !is_scrub && errors.is_empty() && batch::packed::can_batch(self, numbers.len()) {
                 batch::packed::check(self, numbers).await?
             } else {
                 let invalid: Vec<NumberError> = errors.iter().map(|(_, error)| *error).collect();
                 let call_later = is_scrub || self.call_later;
                 let lookup = Lookup { invalid: &invalid, call_later, ..self.lookup(CheckKind::Packed, &numbers) };
-                self.evaluate_in_turn(lookup, PACKED_RESULT_BYTES).await?
+                self.evaluate_queued(lookup, PACKED_RESULT_BYTES).await?
             };
-        self.confirmed(PackedResult { revision, checked_at, judgements, errors })
+        self.recheck_key(PackedResult { revision, checked_at, evaluations, errors })
     }
 
     /// Checks the next numbers of a stream. A stream over its rate limit is slowed down instead of rejected.
@@ -180,7 +180,7 @@ impl RequestContext {
 
     /// Charges numbers to the rate limit, and waits until it allows them.
     async fn throttle(&self, numbers: usize) {
-        let wait = self.ticket.session().map(|session| session.spend(numbers));
+        let wait = self.ticket.session().map(|session| session.charge_numbers(numbers));
         if let Some(wait) = wait.filter(|wait| !wait.is_zero()) {
             tokio::time::sleep(wait).await;
         }
@@ -207,7 +207,7 @@ impl RequestContext {
     }
 
     /// Withholds a result if the key is no longer valid. After a lookup, the router knows every acknowledged revocation.
-    pub(crate) fn confirmed<T>(&self, result: T) -> Result<T, Rejection> {
+    pub(crate) fn recheck_key<T>(&self, result: T) -> Result<T, Rejection> {
         self.ticket.session().map_or(Ok(()), Session::recheck)?;
         Ok(result)
     }
@@ -222,30 +222,31 @@ impl RequestContext {
         let valid: Vec<PhoneNumber> = numbers.iter().flatten().copied().collect();
         let invalid: Vec<NumberError> = numbers.iter().filter_map(|number| number.err()).collect();
         let lookup = Lookup { invalid: &invalid, ids, addresses, ..self.lookup(kind, &valid) };
-        let evaluation = self.evaluate_in_turn(lookup, RESULT_BYTES).await?;
+        let results = self.evaluate_queued(lookup, RESULT_BYTES).await?;
         let mut positions = 0..;
-        let mut answer = |number| evaluation.answer(positions.next().unwrap_or_default(), number);
-        let items = numbers.into_iter().map(|number| number.map(&mut answer)).collect();
-        self.confirmed(BulkResult { revision: evaluation.revision, checked_at: evaluation.checked_at, items })
+        let mut next_result = |number| results.result_at(positions.next().unwrap_or_default(), number);
+        let items = numbers.into_iter().map(|number| number.map(&mut next_result)).collect();
+        self.recheck_key(BulkResult { revision: results.revision, checked_at: results.checked_at, items })
     }
 
-    /// Evaluates many numbers when it is the tenant's turn. A stream waits for that; a request is rejected after half of its time.
-    pub(crate) async fn evaluate_in_turn(
+    /// Evaluates many numbers once the tenant's bulk queue admits them. A stream waits indefinitely; a request is
+    /// rejected after half of its time budget.
+    pub(crate) async fn evaluate_queued(
         &self,
         mut lookup: Lookup<'_>,
         result_bytes: usize,
-    ) -> Result<Evaluation, Overloaded> {
-        let Some(turns) = self.ticket.turns() else { return Ok(evaluate(self, lookup).await) };
-        let (turn, budget) = (turns.bulk(lookup.numbers.len() * result_bytes), self.ticket.0.budget);
-        let turn = if lookup.kind == CheckKind::Stream {
-            let turn = turn.await;
+    ) -> Result<LookupResult, Overloaded> {
+        let Some(queues) = self.ticket.queues() else { return Ok(evaluate(self, lookup).await) };
+        let (permit, budget) = (queues.reserve_bulk(lookup.numbers.len() * result_bytes), self.ticket.0.budget);
+        let permit = if lookup.kind == CheckKind::Stream {
+            let permit = permit.await;
             lookup.deadline = Instant::now() + budget;
-            turn
+            permit
         } else {
-            let turn = tokio::time::timeout(budget / 2, turn).await.inspect_err(|_| count_rejection("share"));
-            turn.map_err(|_| Overloaded::Tenant("bulk checks in progress", budget / 2))?
+            let permit = tokio::time::timeout(budget / 2, permit).await.inspect_err(|_| count_rejection("share"));
+            permit.map_err(|_| Overloaded::Tenant("bulk checks in progress", budget / 2))?
         };
-        Ok(turn.run(Box::pin(evaluate(self, lookup))).await)
+        Ok(permit.run(Box::pin(evaluate(self, lookup))).await)
     }
 
     /// Validates the size of a bulk check and charges it to the memory and rate limits. Its first number was charged at admission.
@@ -253,16 +254,16 @@ impl RequestContext {
         let limits = &self.stages().limits;
         let max = if self.ticket.0.api == Api::Rest { limits.max_bulk_rest } else { limits.max_bulk_grpc };
         if !(1..=max).contains(&count) {
-            return Err(Invalid::new(
+            return Err(InvalidField::new(
                 field,
                 format!("a bulk check must have 1 to {max} numbers, but this one has {count}"),
             )
             .into());
         }
         self.ticket.reserve_memory(count * result_bytes)?;
-        telemetry::bulk(count);
+        telemetry::record_bulk_size(count);
         if let Some(session) = self.ticket.session() {
-            session.spend(count - 1);
+            session.charge_numbers(count - 1);
         }
         Ok(())
     }

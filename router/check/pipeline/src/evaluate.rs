@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
-use dnc_core::audit::Recording;
+use dnc_core::audit::RecordingMode;
 use dnc_core::counts::Counts;
 use dnc_core::log_key::LogKey;
 use dnc_core::number::{NumberError, PhoneNumber};
 use dnc_core::policy::Address;
 use dnc_core::privacy::{log_key, masked};
-use dnc_core::verdict::{Cause, Judgement, Verdict};
-use dnc_meta_client::{CatalogSnapshot, heavy_steps};
-use dnc_read::answer::Answer;
-use dnc_read::route::{CheckResults, Judgements};
+use dnc_core::verdict::{Cause, Evaluation, Verdict};
+use dnc_meta_client::{CatalogSnapshot, run_blocking_future};
+use dnc_read::response::NumberResult;
+use dnc_read::route::{CheckResults, Evaluations};
 use jiff::Timestamp;
 use tokio::time::Instant;
 use tracing::{Instrument, Level, Span, debug};
@@ -21,8 +21,8 @@ use crate::{AuditIds, RequestContext, policy, recording};
 
 /// The log target of checks. Operators have it in `DNC_LOG`, so it does not follow this module's path.
 const TARGET: &str = "dnc_router::api::checks";
-/// From this many numbers, a lookup with regular expressions runs off the threads that serve other tenants.
-const HEAVY_NUMBERS: usize = 8;
+/// With at least this many numbers, a lookup with regular expressions runs off the threads that serve other tenants.
+const MIN_HEAVY_NUMBERS: usize = 8;
 
 /// How numbers are checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,7 +31,7 @@ pub(crate) enum CheckKind {
     Single,
     /// Many numbers in one request.
     Bulk,
-    /// The same in the packed encoding.
+    /// A bulk check in the packed encoding.
     Packed,
     /// A stream.
     Stream,
@@ -58,11 +58,11 @@ pub(crate) struct Lookup<'a> {
 }
 
 /// The result of a [`Lookup`].
-pub(crate) struct Evaluation {
+pub(crate) struct LookupResult {
     pub revision: u64,
     pub checked_at: Timestamp,
     /// Exactly one for each number.
-    pub judgements: Judgements,
+    pub evaluations: Evaluations,
 }
 
 /// Whether checks get spans: with tracing on, or at log level `debug`.
@@ -71,21 +71,22 @@ pub(crate) fn is_traced() -> bool {
 }
 
 /// Takes numbers through all stages. Never fails: a number without a result is UNKNOWN.
-pub(crate) async fn evaluate(context: &RequestContext, lookup: Lookup<'_>) -> Evaluation {
-    let (started, known) = (Instant::now(), context.stages().cluster.known());
-    let key = log_key(&known.catalog);
+pub(crate) async fn evaluate(context: &RequestContext, lookup: Lookup<'_>) -> LookupResult {
+    let (started, snapshot) = (Instant::now(), context.stages().cluster.snapshot());
+    let key = log_key(&snapshot.catalog);
     let span = span(context, lookup.kind, key);
-    let mut checked = look_up(context, &lookup, &known).instrument(span.clone()).await;
-    // One time for both, so that `checked_at` is within the window that the result reports.
+    let mut results = look_up(context, &lookup, &snapshot).instrument(span.clone()).await;
+    // Policies and the result use the same time, so that `checked_at` is within the calling window that the result
+    // reports.
     let checked_at = dnc_clock::timestamp();
-    policy::apply(context, &lookup, &mut checked, checked_at, known.catalog.audit.log.is_some());
-    let evaluation = record(context, &lookup, &known, checked, (started, checked_at)).await;
-    publish(context, &lookup, &known, &evaluation);
-    count(context, &lookup, &evaluation.judgements, started);
+    policy::apply(context, &lookup, &mut results, checked_at, snapshot.catalog.audit.log.is_some());
+    let result = record(context, &lookup, &snapshot, results, (started, checked_at)).await;
+    publish(context, &lookup, &snapshot, &result);
+    count(context, &lookup, &result.evaluations, started);
     if let Some(key) = key.filter(|_| tracing::enabled!(target: TARGET, Level::DEBUG)) {
-        span.in_scope(|| log(&lookup, &evaluation, key));
+        span.in_scope(|| log(&lookup, &result, key));
     }
-    evaluation
+    result
 }
 
 /// Ids can contain phone numbers, so they are masked. The level is `debug` because writing the fields costs more than most checks.
@@ -101,98 +102,98 @@ fn span(context: &RequestContext, kind: CheckKind, key: Option<LogKey>) -> Span 
     )
 }
 
-async fn look_up(context: &RequestContext, lookup: &Lookup<'_>, known: &CatalogSnapshot) -> CheckResults {
+async fn look_up(context: &RequestContext, lookup: &Lookup<'_>, snapshot: &CatalogSnapshot) -> CheckResults {
     if lookup.numbers.is_empty() {
-        return CheckResults { view: Arc::clone(&known.view), judgements: Judgements::default() };
+        return CheckResults { view: Arc::clone(&snapshot.view), evaluations: Evaluations::default() };
     }
-    let request_id = masked(context.ticket.request_id(), log_key(&known.catalog));
+    let request_id = masked(context.ticket.request_id(), log_key(&snapshot.catalog));
     let until = lookup.retry_at.unwrap_or(lookup.deadline);
-    let checking = context.stages().cluster.check(lookup.numbers, &context.scope, &request_id, until);
+    let check = context.stages().cluster.check(lookup.numbers, &context.scope, &request_id, until);
     // A tenant's regular expressions can take hundreds of microseconds for each number.
-    let is_heavy = lookup.numbers.len() >= HEAVY_NUMBERS
-        && known.catalog.tenants.len() > 1
-        && known.view.rules.has_regexes(context.scope.tenant);
-    let mut checked =
-        if is_heavy { Box::pin(context.ticket.take_turns(heavy_steps(checking))).await } else { checking.await };
-    if checked.judgements.len() != lookup.numbers.len() {
-        checked.judgements = Judgements::all(Judgement::unavailable(), lookup.numbers.len());
+    let is_heavy = lookup.numbers.len() >= MIN_HEAVY_NUMBERS
+        && snapshot.catalog.tenants.len() > 1
+        && snapshot.view.rules.has_regexes(context.scope.tenant);
+    let mut results =
+        if is_heavy { Box::pin(context.ticket.run_cpu_limited(run_blocking_future(check))).await } else { check.await };
+    if results.evaluations.len() != lookup.numbers.len() {
+        results.evaluations = Evaluations::uniform(Evaluation::unavailable(), lookup.numbers.len());
     }
-    checked
+    results
 }
 
 /// Writes the audit record. A strict tenant gets UNKNOWN unless the record is replicated by the deadline.
 async fn record(
     context: &RequestContext,
     lookup: &Lookup<'_>,
-    known: &CatalogSnapshot,
-    checked: CheckResults,
+    snapshot: &CatalogSnapshot,
+    results: CheckResults,
     (started, checked_at): (Instant, Timestamp),
-) -> Evaluation {
-    let CheckResults { view, mut judgements } = checked;
-    // By the view that gave the verdict: once a switch to strict is acknowledged, no router misses it.
-    let how = view.tenant(context.scope.tenant).map_or(Recording::Off, |tenant| tenant.audit.recording);
-    let recorder = Some(&*context.stages().outputs.audit).filter(|_| known.catalog.audit.log.is_some());
-    if !lookup.numbers.is_empty() && (recorder.is_some() || how == Recording::Strict) {
+) -> LookupResult {
+    let CheckResults { view, mut evaluations } = results;
+    // Use the view that produced the verdict, so that no router misses an acknowledged switch to strict recording.
+    let mode = view.tenant(context.scope.tenant).map_or(RecordingMode::Off, |tenant| tenant.audit.recording);
+    let recorder = Some(&*context.stages().outputs.audit).filter(|_| snapshot.catalog.audit.log.is_some());
+    if !lookup.numbers.is_empty() && (recorder.is_some() || mode == RecordingMode::Strict) {
         let own_ids = [context.audit_ids()];
         let record = crate::CheckRecord {
-            asker: &context.scope,
-            asked: if lookup.ids.is_empty() { &own_ids } else { lookup.ids },
+            scope: &context.scope,
+            ids: if lookup.ids.is_empty() { &own_ids } else { lookup.ids },
             api: context.ticket.0.api.as_str(),
             numbers: lookup.numbers,
-            judgements: &judgements,
+            evaluations: &evaluations,
             call_later: lookup.call_later,
-            asks_again: lookup.retry_at.is_some(),
+            will_retry: lookup.retry_at.is_some(),
             revision: view.revision,
             at_ms: checked_at.as_millisecond().unsigned_abs(),
             micros: u32::try_from(started.elapsed().as_micros()).unwrap_or(u32::MAX),
         };
-        if let Some(instead) = recording::record(recorder, how, record, lookup.deadline).await {
-            judgements = instead;
+        if let Some(replacement) = recording::record(recorder, mode, record, lookup.deadline).await {
+            evaluations = replacement;
         }
     }
-    Evaluation { revision: view.revision, checked_at, judgements }
+    LookupResult { revision: view.revision, checked_at, evaluations }
 }
 
 /// Sends check events to subscribers, if there are any.
-fn publish(context: &RequestContext, lookup: &Lookup<'_>, known: &CatalogSnapshot, evaluation: &Evaluation) {
+fn publish(context: &RequestContext, lookup: &Lookup<'_>, snapshot: &CatalogSnapshot, result: &LookupResult) {
     let sink = &context.stages().outputs.events;
     if !sink.wants_checks() || lookup.numbers.is_empty() {
         return;
     }
-    let call_id = |at: usize| lookup.ids.get(at).map_or(context.call_id(), |ids| ids.call_id);
-    let event = |at| Some((lookup.numbers[at], evaluation.judgements.get(at)?.judgement(), call_id(at)));
+    let call_id = |index: usize| lookup.ids.get(index).map_or(context.call_id(), |ids| ids.call_id);
+    let event = |index| Some((lookup.numbers[index], result.evaluations.get(index)?.evaluation(), call_id(index)));
     let events = (0..lookup.numbers.len()).filter_map(event);
-    let mut events = events.filter(|(_, judgement, _)| Lookup::is_final(lookup.retry_at, judgement.verdict));
+    let mut events = events.filter(|(_, evaluation, _)| Lookup::is_final(lookup.retry_at, evaluation.verdict));
     let count = if lookup.retry_at.is_none() { lookup.numbers.len() } else { events.clone().count() };
-    let at_ms = evaluation.checked_at.as_millisecond().unsigned_abs();
-    sink.publish_checks(context.scope.tenant, count, &mut events, at_ms, &known.catalog);
+    let at_ms = result.checked_at.as_millisecond().unsigned_abs();
+    sink.publish_checks(context.scope.tenant, count, &mut events, at_ms, &snapshot.catalog);
 }
 
 /// Updates the metrics and the counters for reports.
-fn count(context: &RequestContext, lookup: &Lookup<'_>, judgements: &Judgements, started: Instant) {
-    let took = started.elapsed();
-    let mut numbers = vec![0; judgements.distinct().len()];
-    judgements.places().for_each(|place| numbers[place] += 1);
+fn count(context: &RequestContext, lookup: &Lookup<'_>, evaluations: &Evaluations, started: Instant) {
+    let elapsed = started.elapsed();
+    let mut numbers = vec![0; evaluations.distinct().len()];
+    evaluations.indices().for_each(|index| numbers[index] += 1);
     let (mut tally, mut counts) = (Tally::default(), Counts::default());
-    for (shared, numbers) in judgements.distinct().iter().zip(numbers) {
+    for (shared, numbers) in evaluations.distinct().iter().zip(numbers) {
         if numbers > 0 && Lookup::is_final(lookup.retry_at, shared.verdict()) {
             tally.add(Some(shared.verdict()), numbers);
-            counts.judged(shared.judgement(), numbers);
+            counts.record_evaluation(shared.evaluation(), numbers);
         }
     }
     counts.errors = lookup.invalid.len() as u64;
     counts.requests = if lookup.kind == CheckKind::Single { counts.checks } else { lookup.requests };
-    counts.micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX).saturating_mul(counts.requests);
+    counts.micros = u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX).saturating_mul(counts.requests);
     tally.add(None, counts.errors);
-    tally.count(context.ticket.0.api, took, counts.requests);
+    tally.publish(context.ticket.0.api, elapsed, counts.requests);
     context.stages().outputs.counters.add(context.scope.tenant, &counts);
 }
 
 /// Logs each result. Numbers appear only as their HMAC.
-fn log(lookup: &Lookup<'_>, evaluation: &Evaluation, key: LogKey) {
-    for (at, number) in lookup.numbers.iter().enumerate() {
-        let verdict = evaluation.answer(at, *number).verdict();
-        debug!(target: TARGET, number = key.of(*number), %verdict, revision = evaluation.revision, "checked");
+fn log(lookup: &Lookup<'_>, result: &LookupResult, key: LogKey) {
+    for (index, number) in lookup.numbers.iter().enumerate() {
+        let verdict = result.result_at(index, *number).verdict();
+        debug!(target: TARGET, number = key.pseudonym(*number), %verdict, revision = result.revision, "checked");
     }
     for error in lookup.invalid {
         debug!(target: TARGET, %error, "invalid phone number");
@@ -222,28 +223,28 @@ impl Lookup<'_> {
     }
 }
 
-// === impl Evaluation ===
+// === impl LookupResult ===
 
-impl Evaluation {
+impl LookupResult {
     /// UNKNOWN for this many numbers.
     pub fn unavailable(context: &RequestContext, numbers: usize) -> Self {
         Self {
-            revision: context.stages().cluster.known().view.revision,
+            revision: context.stages().cluster.snapshot().view.revision,
             checked_at: dnc_clock::timestamp(),
-            judgements: Judgements::all(Judgement::unavailable(), numbers),
+            evaluations: Evaluations::uniform(Evaluation::unavailable(), numbers),
         }
     }
 
     /// The result for the number at a position of the lookup.
     #[inline]
-    pub fn answer(&self, at: usize, number: PhoneNumber) -> Answer {
-        let judged = Arc::clone(self.judgements.get(at).expect("each number has a judgement"));
-        Answer {
+    pub fn result_at(&self, index: usize, number: PhoneNumber) -> NumberResult {
+        let evaluation = Arc::clone(self.evaluations.get(index).expect("each number has an evaluation"));
+        NumberResult {
             number,
-            judged,
+            evaluation,
             revision: self.revision,
             checked_at: self.checked_at,
-            policy: self.judgements.policy(at),
+            policy: self.evaluations.policy(index),
         }
     }
 }

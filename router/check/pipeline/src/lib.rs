@@ -39,7 +39,7 @@ use dnc_core::access::ApiKey;
 use self::admission::{Admission, Connections};
 pub use self::admission::{ConnectionSlot, Overloaded};
 use self::authentication::Authentication;
-pub use self::authentication::{AuthError, Mode, Peer, Session, TenantLimit, bearer, jwt, required};
+pub use self::authentication::{AuthError, Mode, Peer, Session, TenantLimit, bearer, jwt, required_access};
 use self::batch::Batcher;
 pub use self::context::{BulkResult, CallDetails, PackedResult, RequestContext};
 use self::evaluate::CheckKind;
@@ -57,7 +57,7 @@ pub struct Pipeline(Arc<Stages>);
 /// Limits, from the router's settings.
 #[derive(Clone, Debug)]
 pub struct Limits {
-    /// The time for a check, unless the client asks for less.
+    /// The time limit for a check, unless the client's timeout is shorter.
     pub deadline: Duration,
     /// Concurrent requests, over all APIs.
     pub max_in_flight: usize,
@@ -79,7 +79,7 @@ pub struct AuthSettings {
     /// A cluster admin's key that is valid without the catalog.
     pub admin_key: Option<ApiKey>,
     /// The JWT verifier, if tokens are accepted.
-    pub tokens: Option<jwt::Tokens>,
+    pub tokens: Option<jwt::TokenVerifier>,
     /// Rate limits by tenant.
     pub tenant_limits: Vec<TenantLimit>,
 }
@@ -98,7 +98,7 @@ struct Stages {
 // === impl Pipeline ===
 
 impl Pipeline {
-    /// A pipeline over a cluster.
+    /// Creates a pipeline that looks numbers up in `cluster`.
     pub fn new(cluster: SharedCluster, limits: Limits, auth: AuthSettings, outputs: Outputs) -> Self {
         Self(Arc::new(Stages {
             connections: Connections::new(limits.max_connections, auth.mode == Mode::Required),
@@ -122,8 +122,9 @@ impl Pipeline {
         &self.0.outputs.audit
     }
 
-    /// Reserves a slot for a connection, unless the router has its maximum.
+    /// Reserves a slot for a connection. Returns `None` at the connection limit, unless another connection can be
+    /// evicted.
     pub fn admit_connection(&self, address: Option<SocketAddr>) -> Option<ConnectionSlot> {
-        self.0.connections.admit(address, &self.0.cluster.known().catalog)
+        self.0.connections.admit(address, &self.0.cluster.snapshot().catalog)
     }
 }

@@ -8,9 +8,9 @@ use dnc_core::catalog::Catalog;
 use dnc_core::feed::Violation;
 use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
-use dnc_core::verdict::{CallScope, Judgement};
+use dnc_core::verdict::{CallScope, Evaluation};
 use dnc_proof::facts::Outcome;
-use dnc_read::route::Judgements;
+use dnc_read::route::Evaluations;
 use futures::future::BoxFuture;
 use tokio::time::Instant;
 
@@ -37,7 +37,7 @@ pub trait AuditSink: Send + Sync {
     fn is_replicated(&self, receipt: Receipt, deadline: Instant) -> BoxFuture<'_, bool>;
 
     /// Records an action for a tenant, or for the whole cluster, at best effort and only if a log is open.
-    fn note(&self, tenant: Option<TenantId>, by: &Actor, number: Option<PhoneNumber>, outcome: &Outcome);
+    fn record_action(&self, tenant: Option<TenantId>, actor: &Actor, number: Option<PhoneNumber>, outcome: &Outcome);
 }
 
 /// The publisher of check and violation events. No method waits.
@@ -60,41 +60,41 @@ pub trait EventSink: Send + Sync {
 }
 
 /// The number, result and call ID of each check.
-pub type CheckEvents<'i, 'a> = &'i mut dyn Iterator<Item = (PhoneNumber, &'a Judgement, &'a str)>;
+pub type CheckEvents<'i, 'a> = &'i mut dyn Iterator<Item = (PhoneNumber, &'a Evaluation, &'a str)>;
 
-/// Who has asked about a number.
+/// Identifies the client and the call in an audit record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AuditIds<'a> {
-    /// Their key.
+    /// The name of the API key or token.
     pub key: &'a str,
-    /// Their id of the call.
+    /// The client's ID for the phone call.
     pub call_id: &'a str,
-    /// Who they say they are.
+    /// The agent or system that checks, as reported by the client.
     pub checked_by: &'a str,
 }
 
-/// Numbers that were judged together.
+/// The audit data for numbers that were evaluated together.
 #[derive(Clone, Copy)]
 pub struct CheckRecord<'a> {
-    /// For which tenant, brand and campaign.
-    pub asker: &'a CallScope,
-    /// One for all numbers, or one for each.
-    pub asked: &'a [AuditIds<'a>],
+    /// The tenant, brand and campaign.
+    pub scope: &'a CallScope,
+    /// One entry for all numbers, or one for each.
+    pub ids: &'a [AuditIds<'a>],
     /// The API that was called.
     pub api: &'static str,
-    /// The numbers.
+    /// The checked numbers.
     pub numbers: &'a [PhoneNumber],
-    /// One for each.
-    pub judgements: &'a Judgements,
-    /// Whether those that are `unavailable` are asked about again, and so are no answers yet.
-    pub asks_again: bool,
-    /// Whether the calls will be made later, so that the hours of the check mean nothing.
+    /// One evaluation for each number.
+    pub evaluations: &'a Evaluations,
+    /// Whether `unavailable` results will be retried, and so are not final.
+    pub will_retry: bool,
+    /// Whether the calls will be made later, so that calling hours at the time of the check do not apply.
     pub call_later: bool,
-    /// The catalog revision that judged.
+    /// The catalog revision that the numbers were evaluated against.
     pub revision: u64,
-    /// When, milliseconds since 1970.
+    /// The time of the check in Unix milliseconds.
     pub at_ms: u64,
-    /// How long it took, microseconds.
+    /// The duration of the check in microseconds.
     pub micros: u32,
 }
 

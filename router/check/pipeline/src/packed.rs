@@ -4,58 +4,62 @@ use std::collections::HashMap;
 
 use dnc_core::number::NumberError;
 use dnc_proto::v1;
-use dnc_read::answer;
+use dnc_read::response;
 
 use crate::{PackedResult, RequestContext};
 
-/// The answer to so many numbers.
-pub fn packed_response(context: &RequestContext, numbers: usize, judged: &PackedResult) -> v1::PackedCheckResponse {
-    let distinct = judged.judgements.distinct();
-    let verdicts: Vec<u8> = distinct.iter().map(|judged| byte(judged.told().verdict())).collect();
+/// Builds the response to a packed check of `count` inputs, including the invalid ones.
+pub fn packed_response(context: &RequestContext, count: usize, result: &PackedResult) -> v1::PackedCheckResponse {
+    let distinct = result.evaluations.distinct();
+    let verdicts: Vec<u8> = distinct.iter().map(|result| verdict_byte(result.as_proto().verdict())).collect();
     let mut response = v1::PackedCheckResponse {
-        verdicts: Vec::with_capacity(numbers),
-        answers: distinct.iter().map(|judged| judged.told().clone()).collect(),
-        errors: judged.errors.iter().map(|(at, error)| invalid(*at, *error)).collect(),
-        revision: judged.revision,
+        verdicts: Vec::with_capacity(count),
+        answers: distinct.iter().map(|result| result.as_proto().clone()).collect(),
+        errors: result.errors.iter().map(|(position, error)| packed_error(*position, *error)).collect(),
+        revision: result.revision,
         tenant: context.tenant_name().into(),
-        checked_at: Some(answer::moment(judged.checked_at)),
+        checked_at: Some(response::timestamp_to_proto(result.checked_at)),
         ..v1::PackedCheckResponse::default()
     };
     if context.with_hours() {
-        let policies = judged.judgements.policies();
+        let policies = result.evaluations.policies();
         response.hours = policies.hours.iter().map(|hours| hours.message().clone()).collect();
         let (mut indexes, mut errors) =
-            (policies.hours_index.iter(), judged.errors.iter().map(|(at, _)| *at).peekable());
-        let index = |at| if errors.next_if_eq(&at).is_some() { Some(0) } else { indexes.next().copied() };
-        response.hours_index = (0..numbers).map_while(index).collect();
+            (policies.hours_index.iter(), result.errors.iter().map(|(position, _)| *position).peekable());
+        let index = |position| if errors.next_if_eq(&position).is_some() { Some(0) } else { indexes.next().copied() };
+        response.hours_index = (0..count).map_while(index).collect();
     }
-    // Where one verdict has several answers, each number names its own.
+    // If several distinct results share a verdict, the verdict does not identify the result, so each number also gets
+    // an index.
     let by_verdict: HashMap<u8, usize> = verdicts.iter().copied().zip(0..).collect();
-    let named = by_verdict.len() < distinct.len();
-    let mut places = judged.judgements.places();
-    if judged.errors.is_empty() && !named {
-        response.verdicts.extend(places.map(|place| verdicts[place]));
+    let needs_indices = by_verdict.len() < distinct.len();
+    let mut result_indices = result.evaluations.indices();
+    if result.errors.is_empty() && !needs_indices {
+        response.verdicts.extend(result_indices.map(|result_index| verdicts[result_index]));
         return response;
     }
-    let mut errors = judged.errors.iter().map(|(at, _)| *at).peekable();
-    for at in 0..numbers {
-        let place = match errors.next_if_eq(&at) {
+    let mut errors = result.errors.iter().map(|(position, _)| *position).peekable();
+    for position in 0..count {
+        let result_index = match errors.next_if_eq(&position) {
             Some(_) => None,
-            None => Some(places.next().expect("every valid number is judged")),
+            None => Some(result_indices.next().expect("every valid number has a result")),
         };
-        response.verdicts.push(place.map_or_else(|| byte(v1::PackedVerdict::Invalid), |place| verdicts[place]));
-        if named {
-            response.answer.push(place.unwrap_or_default() as u32);
+        response.verdicts.push(
+            result_index
+                .map_or_else(|| verdict_byte(v1::PackedVerdict::Invalid), |result_index| verdicts[result_index]),
+        );
+        if needs_indices {
+            response.answer.push(result_index.unwrap_or_default() as u32);
         }
     }
     response
 }
 
-fn byte(verdict: v1::PackedVerdict) -> u8 {
-    u8::try_from(i32::from(verdict)).expect("they are few")
+fn verdict_byte(verdict: v1::PackedVerdict) -> u8 {
+    u8::try_from(i32::from(verdict)).expect("a verdict fits in a byte")
 }
 
-fn invalid(at: usize, error: NumberError) -> v1::PackedError {
+fn packed_error(at: usize, error: NumberError) -> v1::PackedError {
     let at = u32::try_from(at).expect("limited by max_bulk_grpc");
-    v1::PackedError { at, error: Some(answer::invalid_number(error)) }
+    v1::PackedError { at, error: Some(response::invalid_number(error)) }
 }

@@ -1,14 +1,15 @@
 //! The policy stage: calling hours and consent.
 //!
-//! It runs after the verdict and outside the judgement cache, which keeps results for a whole UTC day. Its own results are kept for
-//! one minute of the cluster's clock: every window and closure starts and ends on a whole minute, so none outlives a window.
+//! It runs after the verdict and outside the evaluation cache, which keeps results for a whole UTC day. Its own results
+//! are cached for one minute of the cluster's clock: every window and closure starts and ends on a whole minute, so no
+//! result outlives a window.
 
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 
 use dnc_core::ids::TenantId;
 use dnc_core::policy::{Address, CallProfile, Consent, LineType, LocationId, Mode, Rulebook};
-use dnc_core::verdict::{Cause, Judgement, Verdict};
+use dnc_core::verdict::{Cause, Evaluation, Verdict};
 use dnc_core::view::View;
 use dnc_read::policy::{self, PolicyColumns, SharedConsent, SharedHours, SharedResult};
 use dnc_read::route::CheckResults;
@@ -36,7 +37,7 @@ struct Generation {
     tables: HashMap<Key, Arc<Table>, RandomState>,
 }
 
-/// What results depend on, besides the number and the address.
+/// The inputs of a policy result, besides the number and the address.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 struct Key {
     tenant: TenantId,
@@ -62,36 +63,36 @@ struct Table {
 pub(crate) fn apply(
     context: &RequestContext,
     lookup: &Lookup<'_>,
-    checked: &mut CheckResults,
+    results: &mut CheckResults,
     now: Timestamp,
     is_recorded: bool,
 ) {
-    let Some(tenant) = checked.view.tenant(context.scope.tenant) else { return };
+    let Some(tenant) = results.view.tenant(context.scope.tenant) else { return };
     let settings = &tenant.options.policies;
-    // A packed response has no field for a report.
-    let is_unseen = lookup.kind == CheckKind::Packed && !is_recorded;
-    let unless_unseen = |mode| if mode == Mode::Report && is_unseen { Mode::Off } else { mode };
+    // A packed response has no field for report-only results, so they are skipped unless the audit log records them.
+    let skip_reports = lookup.kind == CheckKind::Packed && !is_recorded;
+    let effective_mode = |mode| if mode == Mode::Report && skip_reports { Mode::Off } else { mode };
     let hours = match (lookup.call_later, context.with_hours) {
         (true, true) => Mode::Report,
         (true, false) => Mode::Off,
         (false, true) => settings.hours.max(Mode::Report),
-        (false, false) => unless_unseen(settings.hours),
+        (false, false) => effective_mode(settings.hours),
     };
-    let consent = unless_unseen(settings.consent);
+    let consent = effective_mode(settings.consent);
     if hours == Mode::Off && consent == Mode::Off {
         return;
     }
-    let profile = tenant.options.profile_of(context.options.profile, context.scope.campaign.as_deref());
+    let profile = tenant.options.resolve_profile(context.options.profile, context.scope.campaign.as_deref());
     let key = Key { tenant: tenant.id, profile, hours, consent, with_window: context.with_hours };
-    let (table, mut columns) = (context.stages().policies.table(&checked.view, key, now), PolicyColumns::default());
+    let (table, mut columns) = (context.stages().policies.table(&results.view, key, now), PolicyColumns::default());
     if hours != Mode::Off {
         table.add_hours(&mut columns, lookup, context.options.address);
     }
     if consent != Mode::Off {
         columns.consents =
-            checked.judgements.distinct().iter().map(|judged| table.consent(judged.judgement())).collect();
+            results.evaluations.distinct().iter().map(|shared| table.consent(shared.evaluation())).collect();
     }
-    checked.judgements.apply(columns);
+    results.evaluations.apply_policies(columns);
 }
 
 impl PolicyCache {
@@ -122,7 +123,7 @@ impl Table {
             columns.hours.push(hours);
             (columns.hours.len() - 1) as u32
         };
-        let locations = lookup.numbers.iter().map(|number| LocationId::of(*number));
+        let locations = lookup.numbers.iter().map(|number| LocationId::for_number(*number));
         columns.hours_index = if lookup.addresses.is_empty() && locations.len() > 1 {
             let mut indexes = vec![NO_INDEX; self.hours.len()];
             let index = |id: LocationId| {
@@ -142,9 +143,9 @@ impl Table {
     fn hours(&self, number: LocationId, address: Address) -> SharedHours {
         let evaluate = || {
             let (location, technology) = (address.locate(number), self.key.profile.technology);
-            let mut message = policy::hours(self.book(), self.key.hours, &location, technology, self.at);
+            let mut message = policy::hours(self.rulebook(), self.key.hours, &location, technology, self.at);
             if self.key.with_window {
-                message.window = self.book().weekly_window(&location, technology, self.at);
+                message.window = self.rulebook().weekly_window(&location, technology, self.at);
             }
             SharedResult::new(message)
         };
@@ -152,20 +153,20 @@ impl Table {
             return Arc::clone(self.hours[number.index()].get_or_init(evaluate));
         }
         let key = (address, address.depends_on(number).then_some(number));
-        let mut known = self.by_address.lock();
-        if known.len() >= MAX_ADDRESSES && !known.contains_key(&key) {
-            known.clear();
+        let mut cached = self.by_address.lock();
+        if cached.len() >= MAX_ADDRESSES && !cached.contains_key(&key) {
+            cached.clear();
         }
-        Arc::clone(known.entry(key).or_insert_with(evaluate))
+        Arc::clone(cached.entry(key).or_insert_with(evaluate))
     }
 
     /// None if the number's consent could not be looked up.
-    fn consent(&self, judgement: &Judgement) -> Option<SharedConsent> {
-        let Judgement { line_type, consent, verdict, .. } = *judgement;
+    fn consent(&self, evaluation: &Evaluation) -> Option<SharedConsent> {
+        let Evaluation { line_type, consent, verdict, .. } = *evaluation;
         let evaluate = || {
             let day = jiff::tz::Offset::UTC.to_datetime(self.at).date();
             SharedResult::new(policy::consent(
-                self.book(),
+                self.rulebook(),
                 self.key.consent,
                 self.key.profile,
                 (line_type, consent),
@@ -176,8 +177,8 @@ impl Table {
         (verdict != Verdict::Unknown(Cause::Unavailable)).then(|| Arc::clone(result.get_or_init(evaluate)))
     }
 
-    fn book(&self) -> Rulebook<'_> {
-        Rulebook::of(&self.view, self.key.tenant)
+    fn rulebook(&self) -> Rulebook<'_> {
+        Rulebook::for_tenant(&self.view, self.key.tenant)
     }
 }
 
@@ -202,18 +203,18 @@ mod tests {
         let at = "2026-01-15T01:30:00Z".parse().expect("a time");
         let table = PolicyCache::default().table(&Arc::default(), enforcing_hours(), at);
         let address = Address::parse("NJ", "", "").expect("a state");
-        let blocks = |text: &str| table.hours(LocationId::of(number(text)), address).blocks();
+        let blocks = |text: &str| table.hours(LocationId::for_number(number(text)), address).blocks();
         assert_eq!(["2015550100", "3055550100", "2125550100"].map(blocks), [false, true, false]);
     }
 
     #[test]
-    fn a_cached_result_ends_with_its_window() {
+    fn cached_result_expires_with_its_window() {
         let (cache, view, key) = (PolicyCache::default(), Arc::default(), enforcing_hours());
         for address in [Address::default(), Address::parse("NJ", "", "").expect("a state")] {
             let blocks = |at: &str| {
                 cache
                     .table(&view, key, at.parse().expect("a time"))
-                    .hours(LocationId::of(number("2015550100")), address)
+                    .hours(LocationId::for_number(number("2015550100")), address)
                     .blocks()
             };
             let times =

@@ -1,24 +1,25 @@
-//! The record of a check, and what a strict tenant is told without one.
+//! Writes the audit record of a check. A tenant with strict recording gets UNKNOWN unless the record is replicated in
+//! time.
 
-use dnc_core::audit::Recording;
-use dnc_core::verdict::Judgement;
-use dnc_read::route::Judgements;
+use dnc_core::audit::RecordingMode;
+use dnc_core::verdict::Evaluation;
+use dnc_read::route::Evaluations;
 use tokio::time::Instant;
 
 use crate::{AuditSink, CheckRecord, telemetry};
 
-/// Records checks as their tenant's policy says. If they must not be answered as they were judged, what is answered instead.
+/// Records checks according to the tenant's `mode`. Returns replacement results if the real ones must be withheld.
 ///
-/// `recorder` is none while no log is open.
+/// `recorder` is `None` while no audit log is open.
 pub async fn record(
     recorder: Option<&dyn AuditSink>,
-    how: Recording,
-    checked: CheckRecord<'_>,
+    mode: RecordingMode,
+    checks: CheckRecord<'_>,
     deadline: Instant,
-) -> Option<Judgements> {
+) -> Option<Evaluations> {
     let recorded =
-        recorder.filter(|_| how != Recording::Off).map(|recorder| (recorder, recorder.record_checks(&checked)));
-    if how != Recording::Strict {
+        recorder.filter(|_| mode != RecordingMode::Off).map(|recorder| (recorder, recorder.record_checks(&checks)));
+    if mode != RecordingMode::Strict {
         return None;
     }
     if let Some((recorder, receipt)) = recorded
@@ -26,11 +27,11 @@ pub async fn record(
     {
         return None;
     }
-    telemetry::audit_records("unconfirmed", checked.numbers.len() as u64);
-    let unknown = Judgements::all(Judgement::unavailable(), checked.numbers.len());
-    // The first record may still get there. This one comes after it, and says what the caller was told.
+    telemetry::audit_records("unconfirmed", checks.numbers.len() as u64);
+    let unknown = Evaluations::uniform(Evaluation::unavailable(), checks.numbers.len());
+    // The first record may still be replicated. This one follows it, and has the result that the client received.
     if let Some(recorder) = recorder {
-        recorder.record_checks(&CheckRecord { judgements: &unknown, ..checked });
+        recorder.record_checks(&CheckRecord { evaluations: &unknown, ..checks });
     }
     Some(unknown)
 }

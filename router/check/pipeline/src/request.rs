@@ -1,8 +1,9 @@
-//! What an adapter knows about a request before it reads the body, and why a request can be rejected.
+//! The headers of a request, which an API adapter knows before it reads the body, and the reasons for rejecting a
+//! request.
 
 use std::time::Duration;
 
-use dnc_core::failure::{Failure, Invalid, Kind, MAX_ID_BYTES};
+use dnc_core::failure::{Failure, FailureKind, InvalidField, MAX_ID_BYTES};
 use dnc_core::ids::TenantId;
 use dnc_core::tenant::{DEFAULT_TENANT, DEFAULT_TENANT_ID};
 use dnc_diagnostic::{Diagnose, Reason, reason};
@@ -49,7 +50,7 @@ pub struct RequestHead<'a> {
     pub tenant: Option<&'a [u8]>,
     /// The result of [`request_id`].
     pub request_id: &'a str,
-    /// How long the client waits.
+    /// The client's timeout.
     pub timeout: Option<Duration>,
 }
 
@@ -62,7 +63,7 @@ pub enum Rejection {
     /// No admission slot is free.
     #[error(transparent)]
     Overloaded(#[from] Overloaded),
-    /// The request has no tenant that it may be served for.
+    /// The request's tenant is missing, unknown or suspended.
     #[error(transparent)]
     Tenant(#[from] TenantError),
     /// The request alone would need more memory than a request may use.
@@ -70,7 +71,7 @@ pub enum Rejection {
     TooLarge(#[from] TooLarge),
     /// A field is invalid.
     #[error(transparent)]
-    Invalid(#[from] Invalid),
+    Invalid(#[from] InvalidField),
 }
 
 /// A request that has too many items or bytes to be decoded.
@@ -81,26 +82,26 @@ pub enum Rejection {
 pub struct TooLarge;
 
 impl Failure for TooLarge {
-    fn kind(&self) -> Kind {
-        Kind::Invalid
+    fn kind(&self) -> FailureKind {
+        FailureKind::Invalid
     }
 }
 
-/// Why a request is not served for a tenant.
+/// Why a request's tenant cannot be served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TenantError {
-    /// There is none.
+    /// No tenant has this name.
     #[error("no tenant has this name")]
-    Nobody,
-    /// This router cannot say.
+    NotFound,
+    /// This router has not loaded the catalog yet.
     #[error("this router has not loaded the tenants yet; retry shortly")]
-    NotYet,
-    /// The cluster has no default.
+    NotReady,
+    /// The request names no tenant, and the cluster requires one.
     #[error(
         "this cluster requires every request to name its tenant; send the header x-dnc-tenant, or use a tenant's \
          API key"
     )]
-    NotNamed,
+    Missing,
     /// The tenant is suspended.
     #[error(
         "this tenant is suspended and can only record opt-outs, revocations and calls; contact the cluster's administrator"
@@ -111,12 +112,12 @@ pub enum TenantError {
 // === impl Failure for TenantError ===
 
 impl Failure for TenantError {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FailureKind {
         match self {
-            TenantError::Nobody => Kind::NotFound,
-            TenantError::NotYet => Kind::Unavailable,
-            TenantError::NotNamed => Kind::Invalid,
-            TenantError::Suspended => Kind::Forbidden,
+            TenantError::NotFound => FailureKind::NotFound,
+            TenantError::NotReady => FailureKind::Unavailable,
+            TenantError::Missing => FailureKind::Invalid,
+            TenantError::Suspended => FailureKind::Forbidden,
         }
     }
 }
@@ -126,17 +127,17 @@ impl Failure for TenantError {
 impl Rejection {
     fn cause(&self) -> &dyn Failure {
         match self {
-            Self::Auth(why) => why,
-            Self::Overloaded(why) => why,
-            Self::Tenant(why) => why,
-            Self::Invalid(why) => why,
-            Self::TooLarge(why) => why,
+            Self::Auth(error) => error,
+            Self::Overloaded(error) => error,
+            Self::Tenant(error) => error,
+            Self::Invalid(error) => error,
+            Self::TooLarge(error) => error,
         }
     }
 }
 
 impl Failure for Rejection {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FailureKind {
         self.cause().kind()
     }
 
@@ -144,15 +145,15 @@ impl Failure for Rejection {
         self.cause().retry_after()
     }
 
-    fn invalid(&self) -> Option<&Invalid> {
-        self.cause().invalid()
+    fn invalid_field(&self) -> Option<&InvalidField> {
+        self.cause().invalid_field()
     }
 }
 
 // === impl Api ===
 
 impl Api {
-    /// The word for it in metrics and logs.
+    /// The name in metrics and logs.
     pub fn as_str(self) -> &'static str {
         match self {
             Api::Grpc => "grpc",
@@ -168,21 +169,21 @@ impl Api {
     }
 }
 
-/// The tenant that a request names in its metadata or headers; the default one if it names none.
-pub fn tenant(known: &CatalogSnapshot, given: Option<&[u8]>) -> Result<TenantId, TenantError> {
+/// Resolves the tenant that a request names in its metadata or headers, or the default tenant if it names none.
+pub fn resolve_tenant(snapshot: &CatalogSnapshot, given: Option<&[u8]>) -> Result<TenantId, TenantError> {
     let name = match given {
         None => DEFAULT_TENANT,
-        Some(name) => std::str::from_utf8(name).map_err(|_| TenantError::Nobody)?,
+        Some(name) => std::str::from_utf8(name).map_err(|_| TenantError::NotFound)?,
     };
     if name == DEFAULT_TENANT {
-        // There from the founding on: a router that does not know the catalog yet says so in its answer.
+        // The default tenant exists from bootstrap on. A router without a catalog reports that later, in its response.
         return Ok(DEFAULT_TENANT_ID);
     }
-    let found = known.view.tenant_named(name).map(|tenant| tenant.id);
-    found.ok_or(if known.catalog.founding.is_some() { TenantError::Nobody } else { TenantError::NotYet })
+    let id = snapshot.view.tenant_named(name).map(|tenant| tenant.id);
+    id.ok_or(if snapshot.catalog.bootstrap.is_some() { TenantError::NotFound } else { TenantError::NotReady })
 }
 
-/// The request's own id if it is printable and not too long, else a new one.
+/// Returns the client's request ID if it is printable and not too long, and otherwise generates one.
 pub fn request_id(given: Option<&[u8]>) -> String {
     given
         .filter(|id| (1..=MAX_ID_BYTES).contains(&id.len()))
@@ -200,9 +201,9 @@ impl Diagnose for TooLarge {
 impl Diagnose for TenantError {
     fn reason(&self) -> Reason {
         match self {
-            Self::Nobody => reason!("tenant_not_found"),
-            Self::NotYet => reason!("not_ready"),
-            Self::NotNamed => reason!("tenant_required"),
+            Self::NotFound => reason!("tenant_not_found"),
+            Self::NotReady => reason!("not_ready"),
+            Self::Missing => reason!("tenant_required"),
             Self::Suspended => reason!("tenant_suspended"),
         }
     }
@@ -211,11 +212,11 @@ impl Diagnose for TenantError {
 impl Diagnose for Rejection {
     fn reason(&self) -> Reason {
         match self {
-            Self::Auth(why) => why.reason(),
-            Self::Overloaded(why) => why.reason(),
-            Self::Tenant(why) => why.reason(),
-            Self::TooLarge(why) => why.reason(),
-            Self::Invalid(why) => why.reason(),
+            Self::Auth(error) => error.reason(),
+            Self::Overloaded(error) => error.reason(),
+            Self::Tenant(error) => error.reason(),
+            Self::TooLarge(error) => error.reason(),
+            Self::Invalid(error) => error.reason(),
         }
     }
 }
@@ -225,14 +226,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_id_is_taken_if_it_is_printable_and_short_and_made_otherwise() {
+    fn keeps_valid_request_id_and_replaces_invalid_one() {
         assert_eq!(request_id(Some(b"abc-1")), "abc-1");
         let longest = "x".repeat(MAX_ID_BYTES);
         assert_eq!(request_id(Some(longest.as_bytes())), longest);
         let too_long = "x".repeat(MAX_ID_BYTES + 1);
         for bad in [&b""[..], b"a b", b"a\n", "é".as_bytes(), too_long.as_bytes()] {
-            let made = request_id(Some(bad));
-            assert_eq!(Uuid::parse_str(&made).expect("a UUID").get_version_num(), 7);
+            let generated = request_id(Some(bad));
+            assert_eq!(Uuid::parse_str(&generated).expect("a UUID").get_version_num(), 7);
         }
         assert_ne!(request_id(None), request_id(None));
     }

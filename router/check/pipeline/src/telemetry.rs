@@ -7,7 +7,7 @@ use metrics::{counter, histogram};
 
 use crate::Api;
 
-/// Checks by what came of them, to be counted at once.
+/// Counts checks by verdict, so that each metric is updated once per lookup.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Tally {
     clear: u64,
@@ -24,7 +24,7 @@ pub(crate) struct Tally {
 // === impl Tally ===
 
 impl Tally {
-    /// So many more checks with this verdict; none if the numbers were not any.
+    /// Adds `numbers` checks with this verdict. `None` means invalid phone numbers.
     pub fn add(&mut self, verdict: Option<Verdict>, numbers: u64) {
         *match verdict {
             Some(Verdict::Clear) => &mut self.clear,
@@ -39,7 +39,7 @@ impl Tally {
         } += numbers;
     }
 
-    /// The counts with their words in metrics.
+    /// The counts with their metric labels.
     fn by_verdict(&self) -> [(&'static str, u64); 9] {
         [
             ("clear", self.clear),
@@ -55,8 +55,8 @@ impl Tally {
         ]
     }
 
-    /// Counts them, and how long each of their requests took.
-    pub fn count(self, api: Api, took: Duration, requests: u64) {
+    /// Adds the counts to the metrics, and records `elapsed` once for each request.
+    pub fn publish(self, api: Api, elapsed: Duration, requests: u64) {
         let api = api.as_str();
         for (verdict, count) in self.by_verdict() {
             if count > 0 {
@@ -64,36 +64,35 @@ impl Tally {
             }
         }
         histogram!("dnc_check_duration_seconds", "api" => api)
-            .record_many(took.as_secs_f64(), usize::try_from(requests).unwrap_or(usize::MAX));
+            .record_many(elapsed.as_secs_f64(), usize::try_from(requests).unwrap_or(usize::MAX));
     }
 }
 
-/// What has become of a call at the gate.
-pub(crate) fn gate(passage: &'static str) {
-    metrics::counter!("dnc_gate_calls_total", "passage" => passage).increment(1);
+/// Counts a call at the gate by its decision.
+pub(crate) fn count_gate_call(decision: &'static str) {
+    metrics::counter!("dnc_gate_calls_total", "passage" => decision).increment(1);
 }
 
-/// A bulk of this many numbers arrived.
-pub(crate) fn bulk(size: usize) {
+pub(crate) fn record_bulk_size(size: usize) {
     // Sizes are far below 2^53, so the conversion is exact.
     histogram!("dnc_bulk_size").record(size as f64);
 }
 
-/// A call without a key that may do what it asks for; answered all the same unless that `is_enforced`.
-pub(crate) fn unauthorized(why: &'static str, is_enforced: bool) {
+/// Counts a request that failed authentication or authorization. It is served anyway unless `is_enforced`.
+pub(crate) fn count_unauthorized(reason: &'static str, is_enforced: bool) {
     let outcome = if is_enforced { "refused" } else { "observed" };
-    counter!("dnc_unauthorized_calls_total", "why" => why, "outcome" => outcome).increment(1);
+    counter!("dnc_unauthorized_calls_total", "why" => reason, "outcome" => outcome).increment(1);
 }
 
-/// Counters that alerts look at begin at nothing: of one that begins with its first event, no growth would be seen.
+/// Starts the counters that alerts use at 0. Otherwise their first increase would not be visible.
 pub fn initialize() {
     [Api::Grpc, Api::Stream, Api::Rest].into_iter().for_each(initialize_api);
-    for what in ["request", "share", "memory", "connection", "anonymous"] {
-        counter!("dnc_router_refused_total", "what" => what).absolute(0);
+    for label in ["request", "share", "memory", "connection", "anonymous"] {
+        counter!("dnc_router_refused_total", "what" => label).absolute(0);
     }
 }
 
-/// The same for the checks of one API.
+/// Starts the check counters of one API at 0.
 pub fn initialize_api(api: Api) {
     for (verdict, _) in Tally::default().by_verdict() {
         counter!("dnc_checks_total", "verdict" => verdict, "api" => api.as_str()).increment(0);

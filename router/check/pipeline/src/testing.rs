@@ -46,7 +46,7 @@ impl AuditSink for NullSink {
         Box::pin(async { false })
     }
 
-    fn note(&self, _: Option<TenantId>, _: &Actor, _: Option<PhoneNumber>, _: &Outcome) {}
+    fn record_action(&self, _: Option<TenantId>, _: &Actor, _: Option<PhoneNumber>, _: &Outcome) {}
 }
 
 impl EventSink for NullSink {

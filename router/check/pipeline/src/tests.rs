@@ -1,12 +1,12 @@
 //! The pipeline over an in-memory cluster.
 
-use dnc_cluster::testing::{Fake, clear, listed, number};
+use dnc_cluster::testing::{FakeCluster, clear, listed, number};
 use dnc_core::catalog::Change;
 use dnc_core::failure::{Failure, MAX_ID_BYTES};
 use dnc_core::number::NumberError;
 use dnc_core::policy::{Closure, Consent, Mode};
 use dnc_core::tenant::{DEFAULT_TENANT_ID, SettingsPatch, TenantOptions};
-use dnc_core::verdict::{Cause, Judgement, Verdict};
+use dnc_core::verdict::{Cause, Evaluation, Verdict};
 use dnc_proto::endpoint;
 use futures::StreamExt;
 use futures::future::join_all;
@@ -18,18 +18,18 @@ use super::*;
 const CLEAR: &str = "2015550101";
 const LISTED: &str = "2015550100";
 /// A number whose shard does not respond.
-const SILENT: &str = "2015550199";
+const UNREACHABLE: &str = "2015550199";
 const UNAVAILABLE: Verdict = Verdict::Unknown(Cause::Unavailable);
 const CHECK: &str = "/dnc.v1.CheckService/Check";
 
-fn cluster() -> Fake {
-    let fake = Fake::upgraded();
-    fake.judge(number(LISTED), listed("federal"));
-    fake.judge(number(CLEAR), clear("federal"));
+fn cluster() -> FakeCluster {
+    let fake = FakeCluster::upgraded();
+    fake.set_evaluation(number(LISTED), listed("federal"));
+    fake.set_evaluation(number(CLEAR), clear("federal"));
     fake
 }
 
-fn pipeline(fake: &Fake) -> Pipeline {
+fn pipeline(fake: &FakeCluster) -> Pipeline {
     let deadline = Duration::from_secs(60);
     let limits = Limits {
         max_request_memory: 3 << 20,
@@ -43,7 +43,7 @@ fn pipeline(fake: &Fake) -> Pipeline {
     Pipeline::new(fake.shared(), limits, AuthSettings::default(), outputs)
 }
 
-fn set_options(fake: &Fake, options: TenantOptions) {
+fn set_options(fake: &FakeCluster, options: TenantOptions) {
     let patch = SettingsPatch { options: Some(options), ..SettingsPatch::new(DEFAULT_TENANT_ID, None) };
     fake.change(Change::PatchTenant(patch.into()));
 }
@@ -74,14 +74,14 @@ async fn verdict(context: RequestContext, text: &str) -> Verdict {
     context.check(number(text)).await.expect("checked").verdict()
 }
 
-async fn bulk(pipeline: &Pipeline, texts: &[&str]) -> Vec<Result<Verdict, NumberError>> {
+async fn bulk_verdicts(pipeline: &Pipeline, texts: &[&str]) -> Vec<Result<Verdict, NumberError>> {
     let result = context(pipeline).check_bulk("items", texts.iter().copied()).await.expect("checked");
-    result.items.into_iter().map(|item| item.map(|answer| answer.verdict())).collect()
+    result.items.into_iter().map(|item| item.map(|result| result.verdict())).collect()
 }
 
-async fn packed(context: RequestContext, text: &str) -> Verdict {
+async fn packed_verdict(context: RequestContext, text: &str) -> Verdict {
     let result = context.check_packed("numbers", &[number(text).to_u64()]).await.expect("checked");
-    result.judgements.get(0).expect("one").verdict()
+    result.evaluations.get(0).expect("one result").verdict()
 }
 
 #[tokio::test]
@@ -90,11 +90,11 @@ async fn concurrent_single_checks_share_one_lookup_and_each_gets_its_own_verdict
     let pipeline = pipeline(&fake);
     let verdicts = join_all([CLEAR, LISTED, LISTED].map(|text| verdict(context(&pipeline), text))).await;
     assert_eq!(verdicts, [Verdict::Clear, Verdict::Listed, Verdict::Listed]);
-    assert_eq!(fake.asked(), [[CLEAR, LISTED, LISTED].map(number)]);
+    assert_eq!(fake.checks(), [[CLEAR, LISTED, LISTED].map(number)]);
 }
 
 #[tokio::test]
-async fn concurrent_packed_checks_of_one_caller_share_lookups_and_each_sees_only_its_own_results() {
+async fn concurrent_packed_checks_share_lookups_but_not_results() {
     let fake = cluster();
     let pipeline = pipeline(&fake);
     let check = async |(text, call_id): (&str, &str)| {
@@ -102,18 +102,19 @@ async fn concurrent_packed_checks_of_one_caller_share_lookups_and_each_sees_only
         let context = admit(&pipeline, CHECK, None).expect("admitted").context(call).expect("valid");
         let mut digits = [number(text).to_u64(); 1_000];
         digits[999] = number(CLEAR).to_u64();
-        let judgements = context.check_packed("numbers", &digits).await.expect("checked").judgements;
-        let verdicts: Vec<Verdict> = judgements.places().map(|place| judgements.distinct()[place].verdict()).collect();
-        assert!(judgements.distinct().iter().all(|judged| verdicts.contains(&judged.verdict())));
+        let evaluations = context.check_packed("numbers", &digits).await.expect("checked").evaluations;
+        let verdicts: Vec<Verdict> =
+            evaluations.indices().map(|index| evaluations.distinct()[index].verdict()).collect();
+        assert!(evaluations.distinct().iter().all(|evaluation| verdicts.contains(&evaluation.verdict())));
         assert_eq!((verdicts.len(), verdicts[998], verdicts[999]), (1_000, verdicts[0], Verdict::Clear));
         verdicts[0]
     };
-    let calls = [(LISTED, ""), (CLEAR, ""), (LISTED, "other"), (SILENT, ""), (CLEAR, ""), (LISTED, "")];
+    let calls = [(LISTED, ""), (CLEAR, ""), (LISTED, "other"), (UNREACHABLE, ""), (CLEAR, ""), (LISTED, "")];
     let (clear, listed) = (Verdict::Clear, Verdict::Listed);
     assert_eq!(join_all(calls.map(check)).await, [listed, clear, listed, UNAVAILABLE, clear, listed]);
-    assert_eq!(fake.asked().iter().map(Vec::len).collect::<Vec<_>>(), [4_000, 1_000, 1_000]);
-    assert!(pipeline.0.outputs.counters.write(&fake.shared(), Instant::now() + Duration::from_secs(9)).await);
-    let (_, _, counts) = fake.counted().remove(0);
+    assert_eq!(fake.checks().iter().map(Vec::len).collect::<Vec<_>>(), [4_000, 1_000, 1_000]);
+    assert!(pipeline.0.outputs.counters.flush(&fake.shared(), Instant::now() + Duration::from_secs(9)).await);
+    let (_, _, counts) = fake.report_counts().remove(0);
     assert_eq!((counts.requests, counts.checks), (6, 6_000));
 }
 
@@ -124,7 +125,7 @@ async fn checks_with_another_brand_or_a_much_shorter_timeout_get_their_own_looku
     let calls = [("", None), ("acme", None), ("", Some(9_000_000)), ("", Some(8_999_000))];
     let contexts = calls.map(|(brand, micros)| context_with(&pipeline, brand, micros.map(Duration::from_micros)));
     join_all(contexts.map(|context| verdict(context, CLEAR))).await;
-    let mut sizes: Vec<usize> = fake.asked().iter().map(Vec::len).collect();
+    let mut sizes: Vec<usize> = fake.checks().iter().map(Vec::len).collect();
     sizes.sort_unstable();
     assert_eq!(sizes, [1, 1, 2]);
 }
@@ -134,15 +135,15 @@ async fn only_unavailable_numbers_of_a_batch_are_retried_and_each_check_is_count
     let fake = cluster();
     let pipeline = pipeline(&fake);
     let checks: FuturesUnordered<_> =
-        [SILENT, CLEAR, SILENT].map(|text| verdict(context(&pipeline), text)).into_iter().collect();
+        [UNREACHABLE, CLEAR, UNREACHABLE].map(|text| verdict(context(&pipeline), text)).into_iter().collect();
     let verdicts: Vec<Verdict> = checks.collect().await;
     assert_eq!(verdicts, [Verdict::Clear, UNAVAILABLE, UNAVAILABLE]);
-    let lookups = fake.asked();
-    assert!(lookups.len() > 1 && lookups[1..].iter().all(|retry| *retry == [number(SILENT); 2]), "{lookups:?}");
+    let lookups = fake.checks();
+    assert!(lookups.len() > 1 && lookups[1..].iter().all(|retry| *retry == [number(UNREACHABLE); 2]), "{lookups:?}");
 
-    bulk(&pipeline, &[LISTED, LISTED, ""]).await;
-    assert!(pipeline.0.outputs.counters.write(&fake.shared(), Instant::now() + Duration::from_secs(9)).await);
-    let (tenant, _, counts) = fake.counted().remove(0);
+    bulk_verdicts(&pipeline, &[LISTED, LISTED, ""]).await;
+    assert!(pipeline.0.outputs.counters.flush(&fake.shared(), Instant::now() + Duration::from_secs(9)).await);
+    let (tenant, _, counts) = fake.report_counts().remove(0);
     assert_eq!(tenant, DEFAULT_TENANT_ID);
     assert_eq!((counts.checks, counts.listed, counts.errors, counts.requests), (5, 2, 1, 4));
     assert_eq!((counts.reasons.values().sum::<u64>(), counts.unknown.values().sum::<u64>()), (2, 2));
@@ -161,32 +162,32 @@ async fn a_client_that_disconnects_does_not_cancel_the_checks_batched_with_it() 
 async fn a_bulk_check_keeps_order_duplicates_and_invalid_inputs() {
     let fake = cluster();
     let (clear, listed) = (Ok(Verdict::Clear), Ok(Verdict::Listed));
-    let verdicts = bulk(&pipeline(&fake), &[CLEAR, LISTED, "", CLEAR, LISTED]).await;
+    let verdicts = bulk_verdicts(&pipeline(&fake), &[CLEAR, LISTED, "", CLEAR, LISTED]).await;
     assert_eq!(verdicts, [clear, listed, Err(NumberError::Empty), clear, listed]);
-    assert_eq!(fake.asked(), [[CLEAR, LISTED, CLEAR, LISTED].map(number)]);
+    assert_eq!(fake.checks(), [[CLEAR, LISTED, CLEAR, LISTED].map(number)]);
 }
 
 #[tokio::test]
 async fn a_bulk_check_without_a_valid_number_makes_no_lookup() {
     let fake = cluster();
-    assert_eq!(bulk(&pipeline(&fake), &[""]).await, [Err(NumberError::Empty)]);
-    assert!(fake.asked().is_empty());
+    assert_eq!(bulk_verdicts(&pipeline(&fake), &[""]).await, [Err(NumberError::Empty)]);
+    assert!(fake.checks().is_empty());
 }
 
 #[tokio::test]
 async fn a_number_without_a_result_is_unknown() {
     let fake = cluster();
-    fake.lose_judgements();
+    fake.lose_evaluations();
     assert_eq!(verdict(context(&pipeline(&fake)), CLEAR).await, UNAVAILABLE);
 }
 
 #[tokio::test]
 async fn enforced_policies_turn_clear_into_unknown_in_every_kind_of_check_and_change_nothing_else() {
     let (fake, consented, mut options) = (cluster(), "2015550102", TenantOptions::default());
-    fake.judge(number(consented), Judgement { consent: Consent::Written, ..clear("federal") });
+    fake.set_evaluation(number(consented), Evaluation { consent: Consent::Written, ..clear("federal") });
     let (place, start) = ("US".parse().expect("a country"), jiff::Timestamp::UNIX_EPOCH);
     options.policies.rules.closures.push(Closure { place, start, end: None, reason: "storm".into() });
-    let (pipeline, texts) = (pipeline(&fake), [CLEAR, consented, LISTED, SILENT]);
+    let (pipeline, texts) = (pipeline(&fake), [CLEAR, consented, LISTED, UNREACHABLE]);
     let set = |hours, consent| {
         let mut options = options.clone();
         (options.policies.hours, options.policies.consent) = (hours, consent);
@@ -203,16 +204,19 @@ async fn enforced_policies_turn_clear_into_unknown_in_every_kind_of_check_and_ch
         .check_scrubbed(&[CLEAR, consented].map(|text| number(text).to_u64()))
         .await
         .expect("checked");
-    assert_eq!([0, 1].map(|at| scrubbed.judgements.get(at).expect("two").verdict()), [no_consent, Verdict::Clear]);
+    assert_eq!(
+        [0, 1].map(|index| scrubbed.evaluations.get(index).expect("two results").verdict()),
+        [no_consent, Verdict::Clear]
+    );
     let expected = [no_consent, outside_hours, Verdict::Listed, UNAVAILABLE];
-    assert_eq!(bulk(&pipeline, &texts).await, expected.map(Ok));
+    assert_eq!(bulk_verdicts(&pipeline, &texts).await, expected.map(Ok));
     for (text, expected) in texts.into_iter().zip(expected) {
         assert_eq!(verdict(context(&pipeline), text).await, expected);
-        assert_eq!(packed(context(&pipeline), text).await, expected);
+        assert_eq!(packed_verdict(context(&pipeline), text).await, expected);
         let streamed = context(&pipeline).check_streamed(vec![Ok(number(text))], &[], &[]).await.expect("checked");
-        assert_eq!(streamed.items[0].as_ref().map(|answer| answer.verdict()), Ok(expected));
+        assert_eq!(streamed.items[0].as_ref().map(|result| result.verdict()), Ok(expected));
         let decision = context(&pipeline).gate(number(text)).await.expect("checked");
-        assert_eq!((decision.passes, decision.answer.verdict()), (expected == Verdict::Clear, expected));
+        assert_eq!((decision.allowed, decision.result.verdict()), (expected == Verdict::Clear, expected));
     }
 }
 
@@ -220,7 +224,7 @@ async fn enforced_policies_turn_clear_into_unknown_in_every_kind_of_check_and_ch
 async fn requests_beyond_the_limit_are_rejected_with_a_retry_time_but_probes_are_not() {
     let pipeline = pipeline(&cluster());
     let tickets: Vec<Ticket> = (0..8).map(|_| admit(&pipeline, CHECK, None).expect("admitted")).collect();
-    let wait = admit(&pipeline, CHECK, None).err().and_then(|why| why.retry_after()).expect("rejected");
+    let wait = admit(&pipeline, CHECK, None).err().and_then(|error| error.retry_after()).expect("rejected");
     assert!((10..=1_000).contains(&wait.as_millis()), "{wait:?}");
     assert!(admit(&pipeline, "/grpc.health.v1.Health/Check", None).is_ok());
     drop(tickets);
@@ -228,34 +232,34 @@ async fn requests_beyond_the_limit_are_rejected_with_a_retry_time_but_probes_are
 }
 
 #[tokio::test]
-async fn a_rollout_lets_a_listed_number_pass_but_never_past_a_policy() {
-    let (fake, odd) = (cluster(), "2015550103");
-    fake.judge(number(odd), listed("federal"));
-    let mut catalog = fake.known().catalog.clone();
+async fn rollout_waives_a_listing_but_not_a_policy() {
+    let (fake, listed_number) = (cluster(), "2015550103");
+    fake.set_evaluation(number(listed_number), listed("federal"));
+    let mut catalog = fake.snapshot().catalog.clone();
     dnc_cluster::testing::activate(&mut catalog);
-    let registry = catalog.registry_named("federal").expect("founded").id;
-    fake.begin_with(catalog);
+    let registry = catalog.registry_named("federal").expect("the registry exists").id;
+    fake.set_catalog(catalog);
     fake.change(Change::SetRollout { tenant: DEFAULT_TENANT_ID, registry, stage: "shadow".parse().ok() });
     for (consent, expected) in [(Mode::Report, true), (Mode::Enforce, false)] {
         let mut options = TenantOptions::default();
         options.policies.consent = consent;
         set_options(&fake, options);
-        let decision = context(&pipeline(&fake)).gate(number(odd)).await.expect("checked");
-        assert_eq!(decision.passes, expected);
+        let decision = context(&pipeline(&fake)).gate(number(listed_number)).await.expect("checked");
+        assert_eq!(decision.allowed, expected);
     }
 }
 
 #[tokio::test]
 async fn connections_have_their_own_limit() {
     let pipeline = pipeline(&cluster());
-    let slot = pipeline.admit_connection(None).expect("free");
+    let slot = pipeline.admit_connection(None).expect("a free slot");
     assert!(pipeline.admit_connection(None).is_none() && admit(&pipeline, CHECK, None).is_ok());
     drop(slot);
     assert!(pipeline.admit_connection(None).is_some());
 }
 
 #[tokio::test]
-async fn a_field_that_is_too_long_is_rejected_by_name() {
+async fn rejection_names_the_field_that_is_too_long() {
     let ticket = admit(&pipeline(&cluster()), CHECK, None).expect("admitted");
     let (long, empty) = (|| "x".repeat(MAX_ID_BYTES + 1), CallDetails::default);
     for (field, call) in [
@@ -265,6 +269,6 @@ async fn a_field_that_is_too_long_is_rejected_by_name() {
         ("campaign", CallDetails { campaign: long(), ..empty() }),
     ] {
         let rejection = ticket.context(call).err().expect("too long");
-        assert_eq!(rejection.invalid().map(|why| why.field), Some(field));
+        assert_eq!(rejection.invalid_field().map(|error| error.field), Some(field));
     }
 }

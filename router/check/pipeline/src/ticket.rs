@@ -16,12 +16,12 @@ use http::HeaderValue;
 use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 
-use crate::admission::Turns;
-use crate::request::tenant;
+use crate::admission::TenantQueues;
+use crate::request::resolve_tenant;
 use crate::{Api, AuthError, Rejection, RequestHead, Session, Stages, TenantError, TooLarge};
 
 /// The most that is subtracted from a client's timeout, to leave time for sending the response.
-const MARGIN_MAX: Duration = Duration::from_millis(20);
+const MAX_RESPONSE_MARGIN: Duration = Duration::from_millis(20);
 /// The bytes of memory that come with an admission slot.
 const SLOT_MEMORY: usize = 32 << 10;
 
@@ -34,7 +34,7 @@ pub(crate) struct TicketData {
     pub api: Api,
     pub request_id: String,
     pub session: Option<Session>,
-    /// The time for each check.
+    /// The time limit for each check.
     pub budget: Duration,
     tenant: Result<TenantId, TenantError>,
     /// The tenant's name, if the endpoint is for one tenant.
@@ -53,11 +53,11 @@ pub(crate) struct TicketData {
 impl Ticket {
     pub(crate) fn issue(stages: &Arc<Stages>, head: RequestHead<'_>) -> Result<Self, Rejection> {
         let session = stages.authentication.authenticate(&head)?;
-        let (known, endpoint) = (stages.cluster.known(), head.endpoint.unwrap_or(&NO_HANDLER));
+        let (snapshot, endpoint) = (stages.cluster.snapshot(), head.endpoint.unwrap_or(&NO_HANDLER));
         // A tenant's key decides the tenant; a header that names another one was rejected above.
-        let of_key = session.as_ref().and_then(Session::tenant);
-        let named = of_key.map(HeaderValue::as_bytes).or(head.tenant);
-        let tenant = served_tenant(&known, named, endpoint, of_key.is_some());
+        let key_tenant = session.as_ref().and_then(Session::tenant);
+        let requested = key_tenant.map(HeaderValue::as_bytes).or(head.tenant);
+        let tenant = served_tenant(&snapshot, requested, endpoint, key_tenant.is_some());
         if tenant == Err(TenantError::Suspended) {
             return Err(TenantError::Suspended.into());
         }
@@ -65,23 +65,23 @@ impl Ticket {
         let is_anonymous_watch = (endpoint.access, endpoint.weight) == (Access::Open, Weight::Subscription)
             && stages.connections.is_anonymous(head.peer);
         let is_for_tenant = endpoint.takes_tenant && tenant.is_ok();
-        let tenant_name = is_for_tenant.then(|| match (of_key, named) {
+        let tenant_name = is_for_tenant.then(|| match (key_tenant, requested) {
             (Some(name), _) => name.clone(),
             (None, Some(name)) => HeaderValue::from_bytes(name).expect("a tenant's name is plain text"),
             (None, None) => HeaderValue::from_static(DEFAULT_TENANT),
         });
         Ok(Self(Arc::new(TicketData {
-            _watch: is_anonymous_watch.then(|| head.peer.watch()).transpose()?,
+            _watch: is_anonymous_watch.then(|| head.peer.reserve_watch()).transpose()?,
             _slot: endpoint
                 .weight
                 .takes_slot()
-                .then(|| stages.admission.request(account, &known.catalog))
+                .then(|| stages.admission.reserve_slot(account, &snapshot.catalog))
                 .transpose()?,
             stages: Arc::clone(stages),
             api: head.api,
             request_id: head.request_id.to_owned(),
             budget: budget(head.timeout, stages.limits.deadline),
-            is_defaulted: AtomicBool::new(is_for_tenant && named.is_none() && known.catalog.tenants.len() > 1),
+            is_defaulted: AtomicBool::new(is_for_tenant && requested.is_none() && snapshot.catalog.tenants.len() > 1),
             is_check: endpoint.weight == Weight::Check,
             memory: Mutex::default(),
             tenant,
@@ -101,9 +101,9 @@ impl Ticket {
         self.0.tenant
     }
 
-    /// The same for a request that concerns no single tenant, and so need not name one.
+    /// Like [`Self::tenant`], for a request that concerns no single tenant and so need not name one.
     pub fn tenant_or_default(&self) -> Result<TenantId, TenantError> {
-        self.0.tenant.or_else(|why| if why == TenantError::NotNamed { Ok(DEFAULT_TENANT_ID) } else { Err(why) })
+        self.0.tenant.or_else(|error| if error == TenantError::Missing { Ok(DEFAULT_TENANT_ID) } else { Err(error) })
     }
 
     /// The name of the tenant for the response, and whether the request fell back to it in a cluster with several tenants.
@@ -119,8 +119,8 @@ impl Ticket {
     /// Marks the request as one that concerns all tenants. Fails unless the client may make such a request.
     pub fn check_cluster_wide(&self) -> Result<(), AuthError> {
         self.0.is_defaulted.store(false, Ordering::Relaxed);
-        let has_others = self.0.stages.cluster.known().catalog.tenants.len() > 1;
-        if has_others && self.principal()?.tenant.is_some() { Err(AuthError::NotClusterWide) } else { Ok(()) }
+        let is_multi_tenant = self.0.stages.cluster.snapshot().catalog.tenants.len() > 1;
+        if is_multi_tenant && self.principal()?.tenant.is_some() { Err(AuthError::NotClusterWide) } else { Ok(()) }
     }
 
     /// Increases the request's memory reservation to at least `bytes`. Call it before allocating them.
@@ -132,19 +132,19 @@ impl Ticket {
         if bytes > stages.admission.max_memory(*account) {
             return Err(TooLarge.into());
         }
-        Ok(stages.admission.memory(&mut memory.lock(), *account, bytes, &stages.cluster.known().catalog)?)
+        Ok(stages.admission.reserve_memory(&mut memory.lock(), *account, bytes, &stages.cluster.snapshot().catalog)?)
     }
 
     /// Runs CPU-intensive work. With several tenants, all such work of one tenant uses one core at most.
-    pub async fn take_turns<F: Future>(&self, work: F) -> F::Output {
-        match self.turns() {
-            Some(turns) => turns.on_one_core(work).await,
+    pub async fn run_cpu_limited<F: Future>(&self, work: F) -> F::Output {
+        match self.queues() {
+            Some(queues) => queues.on_one_core(work).await,
             None => work.await,
         }
     }
 
-    pub(crate) fn turns(&self) -> Option<Arc<Turns>> {
-        self.0.stages.admission.turns(self.0.account, &self.0.stages.cluster.known().catalog)
+    pub(crate) fn queues(&self) -> Option<Arc<TenantQueues>> {
+        self.0.stages.admission.queues(self.0.account, &self.0.stages.cluster.snapshot().catalog)
     }
 
     /// The client's session, if it needed a key.
@@ -157,31 +157,31 @@ impl Ticket {
         let (Some(session), is_check) = (self.session(), self.0.is_check) else {
             return Ok(handler.await);
         };
-        // A check learns of revocations from the shards' responses. Any other request has to ask first.
+        // A check learns of revocations from the shards' responses. Any other request must query the shards first.
         if !is_check {
-            Box::pin(session.confirm()).await?;
+            Box::pin(session.refresh_and_recheck()).await?;
         }
         let output = tokio::select! {
             biased;
-            output = actor::acting(Arc::clone(session.name()), handler) => output,
-            why = session.clone().ended() => return Err(why.meanwhile(is_check)),
+            output = actor::run_as(Arc::clone(session.name()), handler) => output,
+            error = session.clone().invalidated() => return Err(error.after_admission(is_check)),
         };
-        session.recheck().map(|()| output).map_err(|why| why.meanwhile(is_check))
+        session.recheck().map(|()| output).map_err(|error| error.after_admission(is_check))
     }
 }
 
 fn served_tenant(
-    known: &CatalogSnapshot,
-    named: Option<&[u8]>,
+    snapshot: &CatalogSnapshot,
+    requested: Option<&[u8]>,
     endpoint: &Endpoint,
     has_tenant_key: bool,
 ) -> Result<TenantId, TenantError> {
-    let id = tenant(known, named)?;
-    let Some(options) = known.catalog.tenants.get(&id).map(|tenant| &tenant.options) else { return Ok(id) };
+    let id = resolve_tenant(snapshot, requested)?;
+    let Some(options) = snapshot.catalog.tenants.get(&id).map(|tenant| &tenant.options) else { return Ok(id) };
     // Administrators can still manage a suspended tenant.
     let is_blocked = endpoint.weight.counts_as_check() || (has_tenant_key && !endpoint.while_suspended);
-    match named {
-        None if options.require_tenant => Err(TenantError::NotNamed),
+    match requested {
+        None if options.require_tenant => Err(TenantError::Missing),
         _ if options.suspended.is_some() && is_blocked => Err(TenantError::Suspended),
         _ => Ok(id),
     }
@@ -196,7 +196,7 @@ fn account(
 ) -> Account {
     match (endpoint.access, tenant) {
         (Access::Guarded(_, Reach::Tenant), Some(tenant))
-            if endpoint.takes_tenant || session.is_some_and(|it| it.tenant().is_some()) =>
+            if endpoint.takes_tenant || session.is_some_and(|session| session.tenant().is_some()) =>
         {
             Account::Tenant(tenant)
         }
@@ -210,9 +210,9 @@ pub fn memory_cost(bytes: usize, items: ItemCount) -> usize {
     3 * bytes + 512 * items.messages + 128 * items.values + 16 * items.numbers
 }
 
-/// The time for a request: the default, or a little less than the client's timeout.
+/// The time limit for a request: the default, or a little less than the client's timeout if that is shorter.
 pub fn budget(timeout: Option<Duration>, default: Duration) -> Duration {
-    timeout.map_or(default, |timeout| default.min(timeout - (timeout / 10).min(MARGIN_MAX)))
+    timeout.map_or(default, |timeout| default.min(timeout - (timeout / 10).min(MAX_RESPONSE_MARGIN)))
 }
 
 #[cfg(test)]

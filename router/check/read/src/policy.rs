@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use dnc_core::failure::Invalid;
+use dnc_core::failure::InvalidField;
 use dnc_core::policy::{
     Address, CallOptions, CallProfile, Consent, Hours, LineType, Location, Mode, Rulebook, Technology,
 };
@@ -59,12 +59,12 @@ pub struct PolicyColumns {
     pub hours: Vec<SharedHours>,
     /// For each number, its index in `hours`.
     pub hours_index: Vec<u32>,
-    /// One for each distinct judgement.
+    /// One for each distinct evaluation.
     pub consents: Vec<Option<SharedConsent>>,
 }
 
 /// Parses the options of a request.
-pub fn options(options: &v1::CallOptions) -> Result<CallOptions, Invalid> {
+pub fn parse_options(options: &v1::CallOptions) -> Result<CallOptions, InvalidField> {
     let v1::CallOptions { channel, purpose, technology, state, zip, time_zone } = options;
     Ok(CallOptions {
         profile: CallProfile::parse(channel, purpose, technology)?,
@@ -74,7 +74,7 @@ pub fn options(options: &v1::CallOptions) -> Result<CallOptions, Invalid> {
 
 /// Evaluates the calling hours, without the weekly window.
 pub fn hours(
-    book: Rulebook<'_>,
+    rulebook: Rulebook<'_>,
     mode: Mode,
     location: &Location,
     technology: Option<Technology>,
@@ -84,10 +84,10 @@ pub fn hours(
         mode: mode.as_str().into(),
         places: location.places().iter().map(ToString::to_string).collect(),
         time_zones: location.zones().iter().map(|zone| zone.name().into()).collect(),
-        version: book.version(),
+        version: rulebook.version(),
         ..v1::CallingHours::default()
     };
-    match book.hours(location, technology, at) {
+    match rulebook.hours(location, technology, at) {
         Hours::Open { until } => v1::CallingHours { allowed: true, until: until.to_string(), ..message },
         Hours::Closed { next, restriction } => v1::CallingHours {
             next_allowed: next.map(|next| next.to_string()).unwrap_or_default(),
@@ -101,25 +101,26 @@ pub fn hours(
 
 /// Evaluates whether the recorded consent is enough.
 pub fn consent(
-    book: Rulebook<'_>,
+    rulebook: Rulebook<'_>,
     mode: Mode,
     profile: CallProfile,
     (line_type, recorded): (LineType, Consent),
     day: Date,
 ) -> v1::ConsentCheck {
-    let need = book.consent(profile, line_type, day);
-    let (allowed, [channel, purpose, technology]) = (recorded >= need.required, profile.names().map(String::from));
+    let requirement = rulebook.consent(profile, line_type, day);
+    let (allowed, [channel, purpose, technology]) =
+        (recorded >= requirement.required, profile.names().map(String::from));
     v1::ConsentCheck {
         allowed,
-        required: need.required.as_str().into(),
+        required: requirement.required.as_str().into(),
         recorded: recorded.as_str().into(),
         line_type: line_type.as_str().into(),
         mode: mode.as_str().into(),
         channel,
         purpose,
         technology,
-        rule: if allowed { "" } else { need.citation }.into(),
-        version: book.version(),
+        rule: if allowed { "" } else { requirement.citation }.into(),
+        version: rulebook.version(),
     }
 }
 
@@ -140,7 +141,7 @@ impl PolicyMessage for v1::ConsentCheck {
 }
 
 impl<M: PolicyMessage> SharedResult<M> {
-    /// Shares a message.
+    /// Wraps a message for sharing between checks.
     pub fn new(message: M) -> Arc<Self> {
         Arc::new(Self { blocks: message.blocks(), message, encoded: OnceLock::new(), json: OnceLock::new() })
     }
@@ -176,7 +177,8 @@ impl<M: PolicyMessage> SharedResult<M> {
 impl PolicyResults {
     /// Whether an enforced policy forbids the call.
     pub fn blocks(&self) -> bool {
-        self.hours.as_ref().is_some_and(|it| it.blocks) || self.consent.as_ref().is_some_and(|it| it.blocks)
+        self.hours.as_ref().is_some_and(|result| result.blocks)
+            || self.consent.as_ref().is_some_and(|result| result.blocks)
     }
 
     /// Appends the fields to an encoded `CheckResponse`.
@@ -197,13 +199,13 @@ impl PolicyResults {
 impl PolicyColumns {
     /// The calling hours of the number at a position.
     #[inline]
-    pub fn hours(&self, at: usize) -> Option<&SharedHours> {
-        self.hours.get(*self.hours_index.get(at)? as usize)
+    pub fn hours(&self, position: usize) -> Option<&SharedHours> {
+        self.hours.get(*self.hours_index.get(position)? as usize)
     }
 
-    /// The consent result of a distinct judgement.
+    /// The consent result for the distinct evaluation at `index`.
     #[inline]
-    pub fn consent(&self, judgement: usize) -> Option<&SharedConsent> {
-        self.consents.get(judgement)?.as_ref()
+    pub fn consent(&self, index: usize) -> Option<&SharedConsent> {
+        self.consents.get(index)?.as_ref()
     }
 }

@@ -1,30 +1,30 @@
-//! Sample numbers and judgements for tests.
+//! Sample numbers and evaluations for tests.
 
 use dnc_core::ids::VersionId;
 use dnc_core::number::PhoneNumber;
 use dnc_core::registry::Source;
-use dnc_core::verdict::{Evidence, Judgement, Reason, Verdict};
+use dnc_core::verdict::{Evaluation, Evidence, Reason, Verdict};
 use jiff::civil::date;
 
-/// A number that is one.
+/// Parses a phone number, and panics if it is invalid.
 pub fn number(text: &str) -> PhoneNumber {
     PhoneNumber::parse(text).expect("a number")
 }
 
-/// What a list in a registry says.
-pub fn listed(registry: &str) -> Judgement {
-    Judgement {
+/// A LISTED evaluation with evidence from `registry`.
+pub fn listed(registry: &str) -> Evaluation {
+    Evaluation {
         verdict: Verdict::Listed,
         reasons: vec![Reason::FederalDncRegistry],
         evidence: vec![evidence(registry, true)],
-        ..Judgement::unavailable()
+        ..Evaluation::unavailable()
     }
 }
 
-/// What a registry that covers a number and does not list it says.
-pub fn clear(registry: &str) -> Judgement {
+/// A CLEAR evaluation: `registry` covers the number and does not list it.
+pub fn clear(registry: &str) -> Evaluation {
     let evidence = vec![evidence(registry, false)];
-    Judgement { verdict: Verdict::Clear, evidence, ..Judgement::unavailable() }
+    Evaluation { verdict: Verdict::Clear, evidence, ..Evaluation::unavailable() }
 }
 
 fn evidence(registry: &str, listed: bool) -> Evidence {
@@ -41,6 +41,6 @@ fn evidence(registry: &str, listed: bool) -> Evidence {
         }),
         suppression: None,
         rule: None,
-        lifted: false,
+        overridden: false,
     }
 }

@@ -1,4 +1,4 @@
-//! A call that is answered here, on its way in, and its answer on its way out.
+//! The gRPC calls that the fast path serves, and their responses.
 
 use dnc_proto::{REQUEST_ID_KEY, TENANT_KEY};
 use std::time::Duration;
@@ -8,22 +8,22 @@ use prost::Message;
 use tonic::Status;
 use tonic::codegen::http::HeaderValue;
 
-use crate::framing::{self, BadMessage, PREFIX, parse_timeout};
+use crate::framing::{self, MessageError, PREFIX_LEN, parse_timeout};
 
-/// A call, all of it.
+/// A fully received call.
 #[derive(Debug)]
 pub struct Call {
-    /// Its stream.
+    /// The HTTP/2 stream ID.
     pub stream: u32,
-    /// Its method.
+    /// The gRPC method.
     pub method: Method,
-    /// What its headers say.
+    /// The metadata from the request headers.
     pub metadata: CallMetadata,
-    /// Its message.
-    pub request: Result<Request, BadMessage>,
+    /// The decoded request message.
+    pub request: Result<Request, MessageError>,
 }
 
-/// The methods whose calls are answered here.
+/// The gRPC methods that the fast path serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Method {
     /// `Check`.
@@ -34,35 +34,35 @@ pub enum Method {
     Packed,
 }
 
-/// What a call asks.
+/// A decoded request message.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Request {
-    /// About one number.
+    /// Checks one number.
     Check(v1::CheckRequest),
-    /// Whether a call to one number may pass.
+    /// Decides whether a phone call to one number is allowed.
     Gate(v1::CheckRequest),
-    /// About many.
+    /// Checks many numbers.
     Packed(v1::PackedCheckRequest),
 }
 
-/// What the headers of a call say besides what it is for.
+/// The request headers that the handler needs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CallMetadata {
-    /// What says who calls.
+    /// The client's credential.
     pub authorization: Option<Box<[u8]>>,
     /// The tenant's name.
     pub tenant: Option<Box<[u8]>>,
-    /// The caller's name for this request.
+    /// The client's ID for this request.
     pub request_id: Option<Box<[u8]>>,
-    /// How long the caller waits.
+    /// The `grpc-timeout` header.
     pub timeout: Option<Duration>,
-    /// The span in which it asks.
+    /// The W3C trace context.
     pub traceparent: Option<Box<[u8]>>,
 }
 
-/// The headers with which a stream opens, as far as they are read.
+/// Collects the relevant headers of a new stream while they are decoded.
 #[derive(Debug, Default)]
-pub struct Opening {
+pub struct RequestHeaders {
     method: Option<Method>,
     is_post: bool,
     is_grpc: bool,
@@ -70,23 +70,23 @@ pub struct Opening {
     metadata: CallMetadata,
 }
 
-/// The answer to a call.
-pub struct Answer<P> {
-    /// The call's stream.
+/// The handler's response to a call.
+pub struct CallResponse<P> {
+    /// The call's HTTP/2 stream ID.
     pub stream: u32,
-    /// What it says.
-    pub told: Result<EncodedReply, Box<Status>>,
-    /// What the call takes of the router, until its answer has left.
+    /// The reply, or a gRPC error.
+    pub result: Result<EncodedReply, Box<Status>>,
+    /// The router resources that the call holds until its response is sent.
     pub _permit: Option<P>,
 }
 
-/// An answer that is one.
+/// A successful response.
 pub struct EncodedReply {
-    /// Names the request.
+    /// The request ID for the response headers.
     pub request_id: String,
     /// The tenant's name, and whether the request fell back to it.
     pub tenant: Option<(HeaderValue, bool)>,
-    /// Its message, as it is sent.
+    /// The encoded message with its gRPC length prefix.
     pub body: Vec<u8>,
 }
 
@@ -105,45 +105,45 @@ impl Method {
         }
     }
 
-    fn at(path: &[u8]) -> Option<Method> {
+    fn from_path(path: &[u8]) -> Option<Method> {
         Method::ALL.into_iter().find(|method| method.path().as_bytes() == path)
     }
 
-    /// The longest message that is read, in bytes: longer than any that makes sense, and shorter than what callers may send on a
-    /// stream before they are told to go on.
-    pub const fn max_message(self) -> usize {
+    /// The maximum message size in bytes. It is above any valid request, and below a stream's initial flow-control
+    /// window.
+    pub const fn max_message_bytes(self) -> usize {
         match self {
             Method::Check | Method::Gate => 16 << 10,
-            // No router takes more than 100,000 numbers, of nine bytes at most.
+            // No router accepts more than 100,000 numbers, of at most 9 bytes each.
             Method::Packed => 1_000_000,
         }
     }
 
-    /// Reads the message of a call that has ended. What follows the first one means nothing.
-    pub fn read(self, body: &[u8]) -> Result<Request, BadMessage> {
-        let message = framing::first(body, self.max_message())?;
-        let read = match self {
+    /// Decodes the first message of a complete request body, and ignores anything after it.
+    pub fn decode_request(self, body: &[u8]) -> Result<Request, MessageError> {
+        let message = framing::first_message(body, self.max_message_bytes())?;
+        let decoded = match self {
             Method::Check => v1::CheckRequest::decode(message).map(Request::Check),
             Method::Gate => v1::CheckRequest::decode(message).map(Request::Gate),
             Method::Packed => PackedRequest::decode(message).map(|PackedRequest(request)| Request::Packed(request)),
         };
-        read.map_err(|_| BadMessage::Malformed)
+        decoded.map_err(|_| MessageError::Malformed)
     }
 }
 
-// === impl Opening ===
+// === impl RequestHeaders ===
 
-impl Opening {
-    /// Takes a field in.
-    pub fn read(&mut self, name: &[u8], value: &[u8]) {
+impl RequestHeaders {
+    /// Records one header field.
+    pub fn add_field(&mut self, name: &[u8], value: &[u8]) {
         match name {
-            b":path" => self.method = Method::at(value),
+            b":path" => self.method = Method::from_path(value),
             b":method" => self.is_post = value == b"POST",
             b"content-type" => self.is_grpc = value.starts_with(b"application/grpc"),
             b"grpc-encoding" => self.is_compressed = value != b"identity",
             b"grpc-timeout" => self.metadata.timeout = std::str::from_utf8(value).ok().and_then(parse_timeout),
             b"traceparent" => self.metadata.traceparent = Some(value.into()),
-            // Of several the first one counts.
+            // If one of these headers is repeated, the first value is used.
             b"authorization" => _ = self.metadata.authorization.get_or_insert_with(|| value.into()),
             _ if name == TENANT_KEY.as_bytes() => _ = self.metadata.tenant.get_or_insert_with(|| value.into()),
             _ if name == REQUEST_ID_KEY.as_bytes() => _ = self.metadata.request_id.get_or_insert_with(|| value.into()),
@@ -151,7 +151,7 @@ impl Opening {
         }
     }
 
-    /// What the headers say, if they open a call that is answered here.
+    /// Returns the method and metadata, or `None` if the fast path does not serve this request.
     pub fn into_call(self) -> Option<(Method, CallMetadata)> {
         let method = self.method.filter(|_| self.is_post && self.is_grpc && !self.is_compressed)?;
         Some((method, self.metadata))
@@ -161,10 +161,10 @@ impl Opening {
 // === impl EncodedReply ===
 
 impl EncodedReply {
-    /// A message with its gRPC length prefix.
-    pub fn body(message: &impl Message) -> Vec<u8> {
-        let mut body = Vec::with_capacity(PREFIX + message.encoded_len());
-        framing::put(&mut body, |body| message.encode_raw(body));
+    /// Encodes a message with its gRPC length prefix.
+    pub fn encode_body(message: &impl Message) -> Vec<u8> {
+        let mut body = Vec::with_capacity(PREFIX_LEN + message.encoded_len());
+        framing::write_message(&mut body, |body| message.encode_raw(body));
         body
     }
 }
@@ -173,19 +173,20 @@ impl EncodedReply {
 mod tests {
     use super::*;
 
-    fn opening(fields: &[(&str, &str)]) -> Option<(Method, CallMetadata)> {
-        let mut opening = Opening::default();
+    fn parse_headers(fields: &[(&str, &str)]) -> Option<(Method, CallMetadata)> {
+        let mut headers = RequestHeaders::default();
         let call =
             [(":method", "POST"), (":path", "/dnc.v1.CheckService/Check"), ("content-type", "application/grpc+proto")];
-        let mut read = |of: &[(&str, &str)]| of.iter().for_each(|(n, v)| opening.read(n.as_bytes(), v.as_bytes()));
-        read(&call);
-        read(fields);
-        opening.into_call()
+        let mut add =
+            |pairs: &[(&str, &str)]| pairs.iter().for_each(|(n, v)| headers.add_field(n.as_bytes(), v.as_bytes()));
+        add(&call);
+        add(fields);
+        headers.into_call()
     }
 
     #[test]
-    fn calls_that_are_answered_here_are_known_by_their_headers() {
-        let metadata = opening(&[
+    fn recognizes_fast_path_calls_by_headers() {
+        let metadata = parse_headers(&[
             ("x-dnc-tenant", "acme"),
             ("x-dnc-tenant", "other"),
             ("grpc-timeout", "250m"),
@@ -200,8 +201,8 @@ mod tests {
             ..CallMetadata::default()
         };
         assert_eq!(metadata, Some((Method::Check, expected)));
-        assert_eq!(opening(&[("grpc-encoding", "identity")]), Some((Method::Check, CallMetadata::default())));
-        let packed = opening(&[(":path", "/dnc.v1.CheckService/PackedCheck")]);
+        assert_eq!(parse_headers(&[("grpc-encoding", "identity")]), Some((Method::Check, CallMetadata::default())));
+        let packed = parse_headers(&[(":path", "/dnc.v1.CheckService/PackedCheck")]);
         assert_eq!(packed, Some((Method::Packed, CallMetadata::default())));
         for other in [
             (":method", "GET"),
@@ -209,23 +210,23 @@ mod tests {
             ("content-type", "application/json"),
             ("grpc-encoding", "gzip"),
         ] {
-            assert_eq!(opening(&[other]), None, "{other:?}");
+            assert_eq!(parse_headers(&[other]), None, "{other:?}");
         }
     }
 
     #[test]
-    fn a_message_is_read_or_its_fault_is_named() {
+    fn decodes_message_or_reports_specific_error() {
         let one = v1::CheckRequest { phone_number: "+12015550100".into(), ..v1::CheckRequest::default() };
         let many = v1::PackedCheckRequest { numbers: vec![12_015_550_100; 3], ..v1::PackedCheckRequest::default() };
-        // Requests and answers are written in the same way.
-        let bodies = [EncodedReply::body(&one), EncodedReply::body(&many)];
-        let asked = [(Method::Check, Request::Check(one)), (Method::Packed, Request::Packed(many))];
-        for ((method, request), body) in asked.into_iter().zip(bodies) {
-            assert_eq!(method.read(&[&body[..], b"more"].concat()), Ok(request));
-            assert_eq!(method.read(&body[..body.len() - 1]), Err(BadMessage::Missing));
-            assert_eq!(method.read(&[]), Err(BadMessage::Missing));
-            assert_eq!(method.read(&[1, 0, 0, 0, 0]), Err(BadMessage::Compressed));
-            assert_eq!(method.read(&[0, 0, 0, 0, 1, 0xff]), Err(BadMessage::Malformed));
+        // Requests and responses have the same framing.
+        let bodies = [EncodedReply::encode_body(&one), EncodedReply::encode_body(&many)];
+        let cases = [(Method::Check, Request::Check(one)), (Method::Packed, Request::Packed(many))];
+        for ((method, request), body) in cases.into_iter().zip(bodies) {
+            assert_eq!(method.decode_request(&[&body[..], b"more"].concat()), Ok(request));
+            assert_eq!(method.decode_request(&body[..body.len() - 1]), Err(MessageError::Missing));
+            assert_eq!(method.decode_request(&[]), Err(MessageError::Missing));
+            assert_eq!(method.decode_request(&[1, 0, 0, 0, 0]), Err(MessageError::Compressed));
+            assert_eq!(method.decode_request(&[0, 0, 0, 0, 1, 0xff]), Err(MessageError::Malformed));
         }
     }
 }

@@ -1,66 +1,66 @@
-//! How gRPC writes things down ("gRPC over HTTP2"): messages, each behind its length, and time-outs.
+//! The gRPC wire format ("gRPC over HTTP2"): length-prefixed messages and the timeout header.
 
 use std::time::Duration;
 
-use dnc_core::failure::{Failure, Kind};
+use dnc_core::failure::{Failure, FailureKind};
 use dnc_diagnostic::{Diagnose, Reason, reason};
 
-/// What comes before a message, in bytes: whether it is compressed, and its length.
-pub const PREFIX: usize = 5;
+/// The size of a message prefix in bytes: the compression flag and the length.
+pub const PREFIX_LEN: usize = 5;
 
-/// Why there is no message.
+/// Why a request message could not be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadMessage {
-    /// What has arrived ends before one does.
+pub enum MessageError {
+    /// The data ends before a complete message.
     #[error("the request has no message")]
     Missing,
-    /// Compressed, which the call's headers do not say.
+    /// The message is compressed, but the headers declare no encoding.
     #[error("the message is compressed, but the request has no grpc-encoding header")]
     Compressed,
-    /// Longer than any that makes sense.
+    /// The message exceeds this limit in bytes.
     #[error("the message is longer than {0} bytes; check the size of phone_number or numbers, and of the IDs")]
     TooLong(usize),
-    /// Other bytes than those of a request.
+    /// The bytes do not decode as the method's request.
     #[error("the message is not a valid request for this method")]
     Malformed,
 }
 
-// === impl Failure for BadMessage ===
+// === impl Failure for MessageError ===
 
-impl Failure for BadMessage {
-    fn kind(&self) -> Kind {
+impl Failure for MessageError {
+    fn kind(&self) -> FailureKind {
         match self {
-            // So gRPC's "Compression" wants it.
-            BadMessage::Compressed => Kind::Internal,
-            _ => Kind::Invalid,
+            // The gRPC compression specification requires INTERNAL.
+            MessageError::Compressed => FailureKind::Internal,
+            _ => FailureKind::Invalid,
         }
     }
 }
 
-/// The first message, of so many bytes at most. It ends [`PREFIX`] bytes after its length.
+/// Returns the first message in `data`, of at most `max` bytes. The next one starts at [`PREFIX_LEN`] plus its length.
 #[inline]
-pub fn first(arrived: &[u8], max: usize) -> Result<&[u8], BadMessage> {
-    let (prefix, rest) = arrived.split_first_chunk::<PREFIX>().ok_or(BadMessage::Missing)?;
+pub fn first_message(data: &[u8], max: usize) -> Result<&[u8], MessageError> {
+    let (prefix, rest) = data.split_first_chunk::<PREFIX_LEN>().ok_or(MessageError::Missing)?;
     let [is_compressed, length @ ..] = *prefix;
     let length = u32::from_be_bytes(length) as usize;
     match is_compressed {
-        0 if length <= max => rest.get(..length).ok_or(BadMessage::Missing),
-        0 => Err(BadMessage::TooLong(max)),
-        _ => Err(BadMessage::Compressed),
+        0 if length <= max => rest.get(..length).ok_or(MessageError::Missing),
+        0 => Err(MessageError::TooLong(max)),
+        _ => Err(MessageError::Compressed),
     }
 }
 
-/// Puts a message that is written here behind what is there.
+/// Appends a length-prefixed message, whose content `write` appends.
 #[inline]
-pub fn put(buffer: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
+pub fn write_message(buffer: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
     let start = buffer.len();
-    buffer.extend_from_slice(&[0; PREFIX]);
+    buffer.extend_from_slice(&[0; PREFIX_LEN]);
     write(buffer);
-    let length = u32::try_from(buffer.len() - start - PREFIX).expect("no answer is that long");
-    buffer[start + 1..start + PREFIX].copy_from_slice(&length.to_be_bytes());
+    let length = u32::try_from(buffer.len() - start - PREFIX_LEN).expect("a message length fits in u32");
+    buffer[start + 1..start + PREFIX_LEN].copy_from_slice(&length.to_be_bytes());
 }
 
-/// Reads a time-out: up to eight digits and a unit ("gRPC over HTTP2", Timeout).
+/// Parses a `grpc-timeout` value: up to 8 digits and a unit ("gRPC over HTTP2", Timeout).
 pub fn parse_timeout(text: &str) -> Option<Duration> {
     let (unit_at, unit) = text.char_indices().last()?;
     let digits = &text[..unit_at];
@@ -79,7 +79,7 @@ pub fn parse_timeout(text: &str) -> Option<Duration> {
     })
 }
 
-impl Diagnose for BadMessage {
+impl Diagnose for MessageError {
     fn reason(&self) -> Reason {
         match self {
             Self::Missing | Self::Compressed | Self::Malformed => reason!("malformed_request"),
@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_timeout_reads_in_every_unit_and_rubbish_is_none() {
+    fn parses_all_timeout_units_and_rejects_invalid_values() {
         for (text, expected) in [
             ("1H", Duration::from_secs(3_600)),
             ("2M", Duration::from_secs(120)),
@@ -110,14 +110,15 @@ mod tests {
     }
 
     #[test]
-    fn messages_come_out_as_they_went_in_once_all_of_them_is_there() {
+    fn complete_messages_round_trip() {
         let mut wire = Vec::new();
-        put(&mut wire, |buffer| buffer.extend_from_slice(b"one"));
-        put(&mut wire, |_| {});
-        assert_eq!(first(&wire, 3), Ok(&b"one"[..]));
-        assert_eq!(first(&wire[PREFIX + 3..], 3), Ok(&b""[..]));
-        (0..PREFIX + 3).for_each(|cut| assert_eq!(first(&wire[..cut], 3), Err(BadMessage::Missing), "{cut}"));
-        assert_eq!(first(&wire, 2), Err(BadMessage::TooLong(2)));
-        assert_eq!(first(&[1, 0, 0, 0, 0], 2), Err(BadMessage::Compressed));
+        write_message(&mut wire, |buffer| buffer.extend_from_slice(b"one"));
+        write_message(&mut wire, |_| {});
+        assert_eq!(first_message(&wire, 3), Ok(&b"one"[..]));
+        assert_eq!(first_message(&wire[PREFIX_LEN + 3..], 3), Ok(&b""[..]));
+        (0..PREFIX_LEN + 3)
+            .for_each(|cut| assert_eq!(first_message(&wire[..cut], 3), Err(MessageError::Missing), "{cut}"));
+        assert_eq!(first_message(&wire, 2), Err(MessageError::TooLong(2)));
+        assert_eq!(first_message(&[1, 0, 0, 0, 0], 2), Err(MessageError::Compressed));
     }
 }

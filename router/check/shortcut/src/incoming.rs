@@ -1,61 +1,62 @@
-//! Sorts what a caller says: calls that are answered here are taken out, all else goes on to the server. Without I/O.
+//! Demultiplexes a client's HTTP/2 frames: intercepts fast-path calls, and forwards everything else to the server. No
+//! I/O.
 //!
-//! What an index in a header block stands for depends on all blocks before it, and the server does not see all of them. So all are
-//! read here, and those for the server are written out for it.
+//! An HPACK index depends on all earlier header blocks, and the server does not see all of them. So every block is
+//! decoded here, and those for the server are re-encoded as literals.
 
-use super::call::{Call, Opening};
-use super::forwarded::Forwarded;
-use super::frame::{self, HEAD, Head, MAX_PAYLOAD, PREFACE, flag, kind};
-use super::hpack::{self, Damaged, Decoder};
+use super::call::{Call, RequestHeaders};
+use super::forwarded::ForwardQueue;
+use super::frame::{self, FrameHeader, HEADER_LEN, MAX_PAYLOAD, PREFACE, flag, kind};
+use super::hpack::{self, Decoder, HpackError};
 use super::outgoing::Outgoing;
-use super::streams::{Ours, Streams};
+use super::streams::{FastStream, Streams};
 
-/// The longest header block as it comes; a longer one ends the connection.
-const MAX_BLOCK: usize = 64 << 10;
-/// No more of one is written out. The server takes less, and refuses the calls of whoever sends more.
-const MAX_PLAIN: usize = 32 << 10;
-/// Settings (RFC 9113, section 6.5.2): what a caller keeps of headers for later, and what it takes on a stream.
+/// The maximum size of a received header block. A larger one closes the connection.
+const MAX_HEADER_BLOCK_BYTES: usize = 64 << 10;
+/// Re-encoding a header block stops at this size. The server's limit is lower, so it rejects a truncated request.
+const MAX_LITERAL_BYTES: usize = 32 << 10;
+/// Setting IDs (RFC 9113, section 6.5.2): the client's HPACK table size, and its initial stream window.
 const HEADER_TABLE_SIZE: u16 = 1;
 const INITIAL_WINDOW_SIZE: u16 = 4;
-/// What callers keep of headers unless they say otherwise, bytes.
-const USUAL_TABLE: u32 = 4_096;
+/// The default value of `HEADER_TABLE_SIZE` in bytes.
+const DEFAULT_TABLE_SIZE: u32 = 4_096;
 
-/// What a caller says, sorted.
+/// The state of the client-to-server direction.
 pub struct Incoming {
-    /// For the server, and not fetched yet.
-    pub forwarded: Forwarded,
-    /// So many bytes go on as they come.
-    passing: usize,
-    headers: Decoder,
-    /// A header block that goes on in the next frame, with the head that it began with.
-    block: Option<(Head, Vec<u8>)>,
-    /// A header block, written out.
-    plain: Vec<u8>,
-    /// The caller said what nobody may say: the server was told, and nothing after it counts.
-    pub is_over: bool,
+    /// Frames that the server has not read yet.
+    pub forwarded: ForwardQueue,
+    /// How many of the next bytes are forwarded unchanged.
+    passthrough: usize,
+    decoder: Decoder,
+    /// A header block that awaits a CONTINUATION frame, with the header of its first frame.
+    partial_block: Option<(FrameHeader, Vec<u8>)>,
+    /// The current header block, re-encoded as literals.
+    literals: Vec<u8>,
+    /// The client violated the protocol. The server was notified, and all further input is ignored.
+    pub has_failed: bool,
 }
 
-/// What breaks the rules of HTTP/2, so that nothing that follows can be understood.
-struct Broken;
+/// An HTTP/2 violation after which no further input can be interpreted.
+struct ProtocolError;
 
 // === impl Incoming ===
 
 impl Incoming {
-    /// Nothing said yet.
+    /// Creates the state for a new connection, which starts with the preface.
     pub fn new() -> Incoming {
         Incoming {
-            forwarded: Forwarded::default(),
-            passing: PREFACE.len(),
-            headers: Decoder::default(),
-            block: None,
-            plain: Vec::new(),
-            is_over: false,
+            forwarded: ForwardQueue::default(),
+            passthrough: PREFACE.len(),
+            decoder: Decoder::default(),
+            partial_block: None,
+            literals: Vec::new(),
+            has_failed: false,
         }
     }
 
-    /// Sorts what was said next, and adds the calls that are whole; how many bytes were used. The others are the beginning of a
-    /// frame, and are to come again with the rest of it.
-    pub fn sort<P>(
+    /// Processes received bytes, and appends complete calls to `calls`. Returns the number of bytes consumed. The rest
+    /// is an incomplete frame, which must be passed again with more data.
+    pub fn process<P>(
         &mut self,
         bytes: &[u8],
         streams: &mut Streams,
@@ -63,194 +64,199 @@ impl Incoming {
         calls: &mut Vec<Call>,
     ) -> usize {
         let mut rest = bytes;
-        while !self.is_over {
-            let passing;
-            (passing, rest) = rest.split_at(self.passing.min(rest.len()));
-            if !passing.is_empty() {
-                self.forwarded.pass(passing);
-                self.passing -= passing.len();
+        while !self.has_failed {
+            let passthrough;
+            (passthrough, rest) = rest.split_at(self.passthrough.min(rest.len()));
+            if !passthrough.is_empty() {
+                self.forwarded.push_raw(passthrough);
+                self.passthrough -= passthrough.len();
             }
-            let Some(head) = Head::read(rest).filter(|_| self.passing == 0) else {
+            let Some(header) = FrameHeader::read(rest).filter(|_| self.passthrough == 0) else {
                 break;
             };
-            if head.length > MAX_PAYLOAD || self.is_for_server(head, streams) {
-                self.forwarded.settle(|stream| stream == head.stream);
-                // Of one that is too long the server says what is wrong, and ends the connection.
-                self.passing = if head.length > MAX_PAYLOAD { usize::MAX } else { HEAD + head.length };
-            } else if let Some(payload) = rest.get(HEAD..HEAD + head.length) {
-                rest = &rest[HEAD + head.length..];
-                if self.take(head, payload, streams, outgoing, calls).is_err() {
-                    // A frame that continues nothing: to this the server has an answer.
-                    self.forwarded.frame(Head::new(kind::CONTINUATION, 0, 1, 0), &[]);
-                    self.is_over = true;
+            if header.length > MAX_PAYLOAD || self.is_passthrough(header, streams) {
+                self.forwarded.flush(|stream| stream == header.stream);
+                // For an oversized frame, the server reports the error and closes the connection.
+                self.passthrough = if header.length > MAX_PAYLOAD { usize::MAX } else { HEADER_LEN + header.length };
+            } else if let Some(payload) = rest.get(HEADER_LEN..HEADER_LEN + header.length) {
+                rest = &rest[HEADER_LEN + header.length..];
+                if self.on_frame(header, payload, streams, outgoing, calls).is_err() {
+                    // Send a stray CONTINUATION frame, which makes the server report a protocol error.
+                    self.forwarded.push_frame(FrameHeader::new(kind::CONTINUATION, 0, 1, 0), &[]);
+                    self.has_failed = true;
                 }
             } else {
                 break;
             }
         }
-        self.release(streams);
-        if self.is_over { bytes.len() } else { bytes.len() - rest.len() }
+        self.release_held(streams);
+        if self.has_failed { bytes.len() } else { bytes.len() - rest.len() }
     }
 
-    /// Lets go on what was held back on streams on which the server has said something since: it reads on there.
-    pub fn release(&mut self, streams: &Streams) {
-        // Nothing comes into the middle of a frame.
-        if self.passing == 0 {
-            self.forwarded.settle(|stream| streams.theirs.get(&stream).is_none_or(|unheard| *unheard == 0));
+    /// Releases the held data of streams that the server has since written to, because it is reading them again.
+    pub fn release_held(&mut self, streams: &Streams) {
+        // Never insert data into the middle of a frame.
+        if self.passthrough == 0 {
+            self.forwarded.flush(|stream| streams.forwarded.get(&stream).is_none_or(|backlog| *backlog == 0));
         }
     }
 
-    /// Whether something is held back from the server that could go on now.
-    pub fn holds(&self) -> bool {
-        self.passing == 0 && self.forwarded.holds()
+    /// Whether data is held back from the server that could be released now.
+    pub fn has_held_data(&self) -> bool {
+        self.passthrough == 0 && self.forwarded.has_held_data()
     }
 
-    /// Whether a frame goes on as it is, whatever it says.
-    fn is_for_server(&self, head: Head, streams: &Streams) -> bool {
-        let looked_at =
+    /// Whether a frame is forwarded without inspecting its payload.
+    fn is_passthrough(&self, header: FrameHeader, streams: &Streams) -> bool {
+        let inspected =
             [kind::HEADERS, kind::PRIORITY, kind::RST_STREAM, kind::SETTINGS, kind::WINDOW_UPDATE, kind::CONTINUATION];
         // Nothing may come between the frames of a header block.
-        self.block.is_none()
-            && match head.kind {
-                kind::DATA => streams.theirs.contains_key(&head.stream) && !Forwarded::is_piece(head),
-                other => !looked_at.contains(&other),
+        self.partial_block.is_none()
+            && match header.kind {
+                kind::DATA => streams.forwarded.contains_key(&header.stream) && !ForwardQueue::can_coalesce(header),
+                other => !inspected.contains(&other),
             }
     }
 
-    fn take<P>(
+    fn on_frame<P>(
         &mut self,
-        head: Head,
+        header: FrameHeader,
         payload: &[u8],
         streams: &mut Streams,
         outgoing: &mut Outgoing<P>,
         calls: &mut Vec<Call>,
-    ) -> Result<(), Broken> {
-        if self.block.is_some() && head.kind != kind::CONTINUATION {
-            return Err(Broken);
+    ) -> Result<(), ProtocolError> {
+        if self.partial_block.is_some() && header.kind != kind::CONTINUATION {
+            return Err(ProtocolError);
         }
-        match head.kind {
+        match header.kind {
             kind::DATA => {
-                if let Some(unheard) = streams.theirs.get_mut(&head.stream) {
-                    self.forwarded.piece(head, payload, unheard);
+                if let Some(backlog) = streams.forwarded.get_mut(&header.stream) {
+                    self.forwarded.coalesce(header, payload, backlog);
                     return Ok(());
                 }
-                outgoing.took(head.length);
-                let bytes = frame::unpadded(head, payload).ok_or(Broken)?;
-                let ours = streams.ours.get_mut(&head.stream);
-                calls.extend(ours.and_then(|ours| ours.hear(head.stream, bytes, head.has(flag::END_STREAM))));
+                outgoing.record_received(header.length);
+                let bytes = frame::unpadded(header, payload).ok_or(ProtocolError)?;
+                let fast = streams.fast.get_mut(&header.stream);
+                calls.extend(fast.and_then(|fast| fast.receive(header.stream, bytes, header.has(flag::END_STREAM))));
             }
             kind::HEADERS => {
-                let fragment = frame::fragment(head, payload).ok_or(Broken)?;
-                if !head.has(flag::END_HEADERS) {
-                    self.block = Some((head, fragment.to_vec()));
+                let fragment = frame::fragment(header, payload).ok_or(ProtocolError)?;
+                if !header.has(flag::END_HEADERS) {
+                    self.partial_block = Some((header, fragment.to_vec()));
                     return Ok(());
                 }
-                self.take_headers(head, fragment, streams, calls)?;
+                self.on_headers(header, fragment, streams, calls)?;
             }
             kind::CONTINUATION => {
-                let (first, mut block) =
-                    self.block.take().filter(|(first, _)| first.stream == head.stream).ok_or(Broken)?;
+                let (first, mut block) = self
+                    .partial_block
+                    .take()
+                    .filter(|(first, _)| first.stream == header.stream)
+                    .ok_or(ProtocolError)?;
                 block.extend_from_slice(payload);
-                if block.len() > MAX_BLOCK {
-                    return Err(Broken);
+                if block.len() > MAX_HEADER_BLOCK_BYTES {
+                    return Err(ProtocolError);
                 }
-                if head.has(flag::END_HEADERS) {
-                    self.take_headers(first, &block, streams, calls)?;
+                if header.has(flag::END_HEADERS) {
+                    self.on_headers(first, &block, streams, calls)?;
                 } else {
-                    self.block = Some((first, block));
+                    self.partial_block = Some((first, block));
                 }
             }
             kind::RST_STREAM => {
-                // Whoever takes a call back wants no answer: there is no stream any more on which one could leave.
-                let is_theirs =
-                    streams.ours.remove(&head.stream).is_none() && streams.theirs.remove(&head.stream).is_some();
-                if is_theirs {
-                    self.forwarded.frame(head, payload);
+                // A canceled call gets no response, because its stream is removed here.
+                let is_forwarded =
+                    streams.fast.remove(&header.stream).is_none() && streams.forwarded.remove(&header.stream).is_some();
+                if is_forwarded {
+                    self.forwarded.push_frame(header, payload);
                 }
             }
-            kind::WINDOW_UPDATE => self.take_room(head, payload, streams, outgoing)?,
+            kind::WINDOW_UPDATE => self.on_window_update(header, payload, streams, outgoing)?,
             kind::SETTINGS => {
-                if !head.has(flag::ACK) {
+                if !header.has(flag::ACK) {
                     let settings =
                         payload.as_chunks::<6>().0.iter().map(|[x, y, a, b, c, d]| {
                             (u16::from_be_bytes([*x, *y]), u32::from_be_bytes([*a, *b, *c, *d]))
                         });
-                    outgoing.set(settings.clone().rfind(|(id, _)| *id == INITIAL_WINDOW_SIZE).map(|(_, room)| room));
-                    // Whoever keeps less wants to read in the next headers that this is known, and the server writes it in its own.
-                    streams.are_all_theirs |=
-                        settings.into_iter().any(|(id, size)| id == HEADER_TABLE_SIZE && size < USUAL_TABLE);
+                    outgoing.on_settings(
+                        settings.clone().rfind(|(id, _)| *id == INITIAL_WINDOW_SIZE).map(|(_, window)| window),
+                    );
+                    // A client with a smaller table expects a size update in the next header block, and only the server
+                    // sends one.
+                    streams.forward_all |=
+                        settings.into_iter().any(|(id, size)| id == HEADER_TABLE_SIZE && size < DEFAULT_TABLE_SIZE);
                 }
-                self.forwarded.frame(head, payload);
+                self.forwarded.push_frame(header, payload);
             }
-            // Priorities mean nothing any more.
+            // PRIORITY frames are deprecated.
             _ => {}
         }
         Ok(())
     }
 
-    /// The caller takes more than it did.
-    fn take_room<P>(
+    fn on_window_update<P>(
         &mut self,
-        head: Head,
+        header: FrameHeader,
         payload: &[u8],
         streams: &mut Streams,
         outgoing: &mut Outgoing<P>,
-    ) -> Result<(), Broken> {
-        let more = frame::number(payload).filter(|_| payload.len() == 4).ok_or(Broken)?;
-        if head.stream == 0 {
-            let theirs = outgoing.widen(more);
-            // To widen by nothing is an error, which the server names.
-            if theirs > 0 || more == 0 {
-                self.forwarded.frame(head, &theirs.to_be_bytes());
+    ) -> Result<(), ProtocolError> {
+        let increment = frame::read_u31(payload).filter(|_| payload.len() == 4).ok_or(ProtocolError)?;
+        if header.stream == 0 {
+            let server_increment = outgoing.on_window_update(increment);
+            // An increment of 0 is a protocol error. Forward it, so that the server reports it.
+            if server_increment > 0 || increment == 0 {
+                self.forwarded.push_frame(header, &server_increment.to_be_bytes());
             }
-        } else if let Some(ours) = streams.ours.get_mut(&head.stream) {
-            ours.room += i64::from(more);
-        } else if streams.theirs.contains_key(&head.stream) {
-            self.forwarded.frame(head, payload);
+        } else if let Some(fast) = streams.fast.get_mut(&header.stream) {
+            fast.window_delta += i64::from(increment);
+        } else if streams.forwarded.contains_key(&header.stream) {
+            self.forwarded.push_frame(header, payload);
         }
         Ok(())
     }
 
-    /// Takes a whole header block: of a call, of a stream for the server, or of one that has ended.
-    fn take_headers(
+    /// Handles a complete header block for a fast-path stream, a forwarded stream or a closed stream.
+    fn on_headers(
         &mut self,
-        head: Head,
+        header: FrameHeader,
         block: &[u8],
         streams: &mut Streams,
         calls: &mut Vec<Call>,
-    ) -> Result<(), Broken> {
-        let (mut opening, plain) = (Opening::default(), &mut self.plain);
-        plain.clear();
-        self.headers
+    ) -> Result<(), ProtocolError> {
+        let (mut headers, literals) = (RequestHeaders::default(), &mut self.literals);
+        literals.clear();
+        self.decoder
             .decode(block, |name, value| {
-                opening.read(name, value);
-                if plain.len() <= MAX_PLAIN {
-                    hpack::write(plain, name, value);
+                headers.add_field(name, value);
+                if literals.len() <= MAX_LITERAL_BYTES {
+                    hpack::write(literals, name, value);
                 }
             })
-            .map_err(|Damaged| Broken)?;
-        let (stream, is_last) = (head.stream, head.has(flag::END_STREAM));
+            .map_err(|HpackError| ProtocolError)?;
+        let (stream, is_last) = (header.stream, header.has(flag::END_STREAM));
         if stream % 2 == 0 {
-            // Not the caller's to open.
-            return Err(Broken);
+            // Clients may open only odd stream IDs.
+            return Err(ProtocolError);
         }
-        if let Some(ours) = streams.ours.get_mut(&stream) {
-            // What follows a message says nothing more about it.
-            calls.extend(ours.hear(stream, &[], is_last));
+        if let Some(fast) = streams.fast.get_mut(&stream) {
+            // Trailers add nothing to the request, but can end it.
+            calls.extend(fast.receive(stream, &[], is_last));
             return Ok(());
         }
-        if stream > streams.last {
-            streams.last = stream;
-            let is_whole = !is_last && plain.len() <= MAX_PLAIN / 2;
-            let call = opening.into_call().filter(|(method, _)| is_whole && streams.has_room(*method));
-            if let Some(ours) = call.and_then(|(method, metadata)| Ours::new(method, metadata)) {
-                streams.ours.insert(stream, ours);
+        if stream > streams.last_id {
+            streams.last_id = stream;
+            let is_eligible = !is_last && literals.len() <= MAX_LITERAL_BYTES / 2;
+            let call = headers.into_call().filter(|(method, _)| is_eligible && streams.can_accept(*method));
+            if let Some(fast) = call.and_then(|(method, metadata)| FastStream::new(method, metadata)) {
+                streams.fast.insert(stream, fast);
                 return Ok(());
             }
-            streams.theirs.insert(stream, 0);
+            streams.forwarded.insert(stream, 0);
         }
-        if streams.theirs.contains_key(&stream) {
-            self.forwarded.headers(stream, is_last, plain);
+        if streams.forwarded.contains_key(&stream) {
+            self.forwarded.push_headers(stream, is_last, literals);
         }
         Ok(())
     }

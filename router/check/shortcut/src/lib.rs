@@ -1,11 +1,13 @@
-//! A shortcut for single checks and packed bulks.
+//! The HTTP/2 fast path for single checks and packed bulk checks.
 //!
-//! A general HTTP/2 server makes of each call a task, tables of headers and queues of frames. For a check that is most of the
-//! work. So [`Shortcut`] stands between the socket and the server: it takes the calls of `Check` and `PackedCheck` out of what the
-//! caller says, has those that came together judged together ([`Judge`]), and puts the answers between the frames of the server. All
-//! else, other methods, settings, pings, errors, is between the caller and the server, which knows nothing of this.
+//! A general HTTP/2 server creates a task, header maps and frame queues for each call. For a check, that is most of the
+//! work. So [`Shortcut`] sits between the socket and the server. It intercepts `Check`, `Gate` and `PackedCheck` calls,
+//! passes those that arrive together to a [`CallHandler`] as one batch, and inserts the responses between the server's
+//! frames. Everything else (other methods, settings, pings and errors) goes to the server, which is unaware of the fast
+//! path.
 //!
-//! [`incoming`] and [`outgoing`] are the two directions, without I/O; [`frame`] and [`hpack`] is how HTTP/2 writes things down.
+//! [`incoming`] and [`outgoing`] handle the two directions, without I/O. [`frame`] and [`hpack`] implement the wire
+//! format.
 
 pub mod call;
 mod forwarded;
@@ -32,131 +34,138 @@ use tokio::time::{Sleep, sleep};
 use tokio_util::bytes::{Buf, BytesMut};
 use tokio_util::io::poll_read_buf;
 
-use self::call::{Answer, Call};
-use self::forwarded::Forwarded;
+use self::call::{Call, CallResponse};
+use self::forwarded::ForwardQueue;
 pub use self::framing::parse_timeout;
 use self::incoming::Incoming;
 use self::outgoing::Outgoing;
 use self::streams::Streams;
 
-/// What is read at a time, bytes.
-const READ: usize = 16 << 10;
-/// While so much waits to be sent, nothing more is read or taken from the server. Bytes.
-const FULL: usize = 256 << 10;
-/// How long messages of a stream wait for each other at most, while the server does not read it.
-const HOLD: Duration = Duration::from_millis(100);
-/// How long a connection that the server is done with stays open for calls that are under way, and for a caller that reads slowly.
-const LINGER: Duration = Duration::from_secs(5);
+/// The buffer space for each socket read.
+const READ_BYTES: usize = 16 << 10;
+/// Backpressure: with this many bytes unsent, the connection stops reading from the socket and accepting writes from
+/// the server.
+const MAX_UNSENT_BYTES: usize = 256 << 10;
+/// The longest time that small DATA frames are held for coalescing while the server is not reading their stream.
+const MAX_COALESCE_DELAY: Duration = Duration::from_millis(100);
+/// How long the connection stays open after the server closes it, for calls in flight and for a client that reads
+/// slowly.
+const LINGER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Answers the calls that are taken out.
-pub trait Judge: Send + Sync {
-    /// What a call takes of its server until it is answered.
+/// Handles the intercepted calls.
+pub trait CallHandler: Send + Sync {
+    /// The resources that a call holds until its response is sent.
     type Permit: Send + Unpin + 'static;
 
-    /// Answers all of these, in any order, each as soon as it can be.
-    fn judge(&self, calls: Vec<Call>) -> BoxStream<'static, Vec<Answer<Self::Permit>>>;
+    /// Responds to every call, in any order, each as soon as its result is ready.
+    fn handle(&self, calls: Vec<Call>) -> BoxStream<'static, Vec<CallResponse<Self::Permit>>>;
 }
 
-/// A caller's connection, as the server sees it.
+/// A client connection that serves fast-path calls itself, and is an ordinary socket to the HTTP/2 server.
 pub struct Shortcut<S, P> {
     socket: S,
-    judge: Arc<dyn Judge<Permit = P>>,
-    /// Read, and not sorted yet: the beginning of a frame.
-    read: BytesMut,
+    handler: Arc<dyn CallHandler<Permit = P>>,
+    /// Received bytes that are not processed yet: the start of an incomplete frame.
+    read_buffer: BytesMut,
     incoming: Incoming,
     outgoing: Outgoing<P>,
     streams: Streams,
-    judging: SelectAll<BoxStream<'static, Vec<Answer<P>>>>,
-    /// Set while messages of streams wait for each other.
-    hold: Option<Pin<Box<Sleep>>>,
-    /// Set when the server is done with the connection.
-    end: Option<Pin<Box<Sleep>>>,
+    in_flight: SelectAll<BoxStream<'static, Vec<CallResponse<P>>>>,
+    /// Set while DATA frames are held for coalescing.
+    coalesce_timer: Option<Pin<Box<Sleep>>>,
+    /// Set once the server starts to close the connection.
+    linger_timer: Option<Pin<Box<Sleep>>>,
 }
 
 // === impl Shortcut ===
 
 impl<S: AsyncRead + AsyncWrite + Unpin, P: Send + Unpin + 'static> Shortcut<S, P> {
-    /// Has the single checks and packed bulks of this connection answered by `judge`.
-    pub fn new(socket: S, judge: Arc<dyn Judge<Permit = P>>) -> Self {
+    /// Wraps a connection, so that `handler` serves its single and packed checks.
+    pub fn new(socket: S, handler: Arc<dyn CallHandler<Permit = P>>) -> Self {
         Self {
             socket,
-            judge,
-            read: BytesMut::new(),
+            handler,
+            read_buffer: BytesMut::new(),
             incoming: Incoming::new(),
             outgoing: Outgoing::new(),
             streams: Streams::default(),
-            judging: SelectAll::new(),
-            hold: None,
-            end: None,
+            in_flight: SelectAll::new(),
+            coalesce_timer: None,
+            linger_timer: None,
         }
     }
 
-    /// Sorts what was read, and has judged what is to be.
-    fn sort(&mut self) {
+    /// Processes the received frames, and passes complete calls to the handler.
+    fn process_input(&mut self) {
         let mut calls = Vec::new();
-        let sorted = self.incoming.sort(&self.read, &mut self.streams, &mut self.outgoing, &mut calls);
-        self.read.advance(sorted);
-        // Before the server learns that the caller takes more: it has always something to say to that.
-        self.outgoing.go_on(&mut self.streams);
+        let consumed = self.incoming.process(&self.read_buffer, &mut self.streams, &mut self.outgoing, &mut calls);
+        self.read_buffer.advance(consumed);
+        // Use a larger flow-control window before the server learns of it, because the server always has more to send.
+        self.outgoing.flush(&mut self.streams);
         if !calls.is_empty() {
-            self.streams.judging += calls.len();
-            self.judging.push(self.judge.judge(calls));
+            self.streams.in_flight += calls.len();
+            self.in_flight.push(self.handler.handle(calls));
         }
     }
 
-    /// Takes what was judged; ready when nothing is being judged.
-    fn poll_judged(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        while let Some(answers) = ready!(self.judging.poll_next_unpin(context)) {
-            self.streams.judging -= answers.len();
-            answers.into_iter().for_each(|answer| self.outgoing.answer(answer, &mut self.streams));
+    /// Queues the handler's responses. Ready when no call is in flight.
+    fn poll_responses(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        while let Some(responses) = ready!(self.in_flight.poll_next_unpin(context)) {
+            self.streams.in_flight -= responses.len();
+            responses.into_iter().for_each(|response| self.outgoing.respond(response, &mut self.streams));
         }
         Poll::Ready(())
     }
 
-    /// Sends all that may be sent.
-    fn poll_sent(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.outgoing.go_on(&mut self.streams);
-        while !self.outgoing.ready.waiting().is_empty() {
-            let sent = ready!(Pin::new(&mut self.socket).poll_write(context, self.outgoing.ready.waiting()))?;
+    /// Writes everything that flow control allows to the socket.
+    fn poll_send(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.outgoing.flush(&mut self.streams);
+        while !self.outgoing.ready.pending().is_empty() {
+            let sent = ready!(Pin::new(&mut self.socket).poll_write(context, self.outgoing.ready.pending()))?;
             if sent == 0 {
                 return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
             }
-            self.outgoing.ready.take(sent);
+            self.outgoing.ready.consume(sent);
         }
         Poll::Ready(Ok(()))
     }
 
-    /// Ready when what was held back from the server has waited long enough.
-    fn poll_held(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        if !self.incoming.holds() {
-            self.hold = None;
+    /// Ready when the held DATA frames have waited long enough and were released to the server.
+    fn poll_coalesce_timer(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        if !self.incoming.has_held_data() {
+            self.coalesce_timer = None;
             return Poll::Pending;
         }
-        ready!(self.hold.get_or_insert_with(|| Box::pin(sleep(HOLD))).as_mut().poll(context));
-        self.hold = None;
-        self.incoming.forwarded.settle(|_| true);
+        ready!(self.coalesce_timer.get_or_insert_with(|| Box::pin(sleep(MAX_COALESCE_DELAY))).as_mut().poll(context));
+        self.coalesce_timer = None;
+        self.incoming.forwarded.flush(|_| true);
         Poll::Ready(())
     }
 
-    /// Whether nothing is under way, or nobody can be understood any more.
+    /// Whether no call is in flight, or the client has violated the protocol.
     fn is_done(&self) -> bool {
-        self.incoming.is_over || self.streams.ours.is_empty() && self.outgoing.is_done()
+        self.incoming.has_failed || self.streams.fast.is_empty() && self.outgoing.is_done()
     }
 
-    /// After the server has said something: what waited for that is there to be read. It reads and writes in one task.
-    fn heard(&mut self, context: &Context<'_>) -> io::Result<()> {
-        if self.incoming.holds() {
-            self.incoming.release(&self.streams);
-            if !self.incoming.forwarded.waiting().is_empty() {
+    /// Releases the frames that were held until the server wrote to their stream. The server reads and writes in one
+    /// task, so the writer's waker also wakes the reader.
+    fn after_server_write(&mut self, context: &Context<'_>) -> io::Result<()> {
+        if self.incoming.has_held_data() {
+            self.incoming.release_held(&self.streams);
+            if !self.incoming.forwarded.pending().is_empty() {
                 context.waker().wake_by_ref();
             }
         }
         if self.outgoing.is_stuck() { Err(io::Error::other("the client is not reading responses")) } else { Ok(()) }
     }
 
-    /// Ready when more may be said.
-    fn poll_room(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if self.outgoing.ready.waiting().len() < FULL { Poll::Ready(Ok(())) } else { self.poll_sent(context) }
+    /// Ready when the send queue can accept more bytes.
+    fn poll_capacity(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if self.outgoing.ready.pending().len() < MAX_UNSENT_BYTES {
+            Poll::Ready(Ok(()))
+        } else {
+            self.poll_send(context)
+        }
     }
 }
 
@@ -168,22 +177,22 @@ impl<S: AsyncRead + AsyncWrite + Unpin, P: Send + Unpin + 'static> AsyncRead for
     ) -> Poll<io::Result<()>> {
         let this = &mut *self;
         loop {
-            // Whether anything is being judged does not matter here.
-            let _: Poll<()> = this.poll_judged(context);
-            let forwarded = this.incoming.forwarded.waiting();
+            // Keep reading whether or not calls are in flight.
+            let _: Poll<()> = this.poll_responses(context);
+            let forwarded = this.incoming.forwarded.pending();
             if !forwarded.is_empty() {
-                let some = forwarded.len().min(buffer.remaining());
-                buffer.put_slice(&forwarded[..some]);
-                this.incoming.forwarded.take(some);
+                let count = forwarded.len().min(buffer.remaining());
+                buffer.put_slice(&forwarded[..count]);
+                this.incoming.forwarded.consume(count);
                 return Poll::Ready(Ok(()));
             }
-            ready!(this.poll_room(context))?;
-            this.read.reserve(READ);
-            match poll_read_buf(Pin::new(&mut this.socket), context, &mut this.read)? {
+            ready!(this.poll_capacity(context))?;
+            this.read_buffer.reserve(READ_BYTES);
+            match poll_read_buf(Pin::new(&mut this.socket), context, &mut this.read_buffer)? {
                 Poll::Ready(0) => return Poll::Ready(Ok(())),
-                Poll::Ready(_) => this.sort(),
-                // The server flushes whenever there is nothing to read: then answers are sent.
-                Poll::Pending => ready!(this.poll_held(context)),
+                Poll::Ready(_) => this.process_input(),
+                // The server flushes whenever it has nothing to read, which sends the responses.
+                Poll::Pending => ready!(this.poll_coalesce_timer(context)),
             }
         }
     }
@@ -192,9 +201,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin, P: Send + Unpin + 'static> AsyncRead for
 impl<S: AsyncRead + AsyncWrite + Unpin, P: Send + Unpin + 'static> AsyncWrite for Shortcut<S, P> {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let this = &mut *self;
-        ready!(this.poll_room(context))?;
-        this.outgoing.say(bytes, &mut this.streams);
-        this.heard(context)?;
+        ready!(this.poll_capacity(context))?;
+        this.outgoing.on_server_write(bytes, &mut this.streams);
+        this.after_server_write(context)?;
         Poll::Ready(Ok(bytes.len()))
     }
 
@@ -204,9 +213,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin, P: Send + Unpin + 'static> AsyncWrite fo
         buffers: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let this = &mut *self;
-        ready!(this.poll_room(context))?;
-        buffers.iter().for_each(|bytes| this.outgoing.say(bytes, &mut this.streams));
-        this.heard(context)?;
+        ready!(this.poll_capacity(context))?;
+        buffers.iter().for_each(|bytes| this.outgoing.on_server_write(bytes, &mut this.streams));
+        this.after_server_write(context)?;
         Poll::Ready(Ok(buffers.iter().map(|bytes| bytes.len()).sum()))
     }
 
@@ -215,30 +224,30 @@ impl<S: AsyncRead + AsyncWrite + Unpin, P: Send + Unpin + 'static> AsyncWrite fo
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        ready!(self.poll_sent(context))?;
+        ready!(self.poll_send(context))?;
         Pin::new(&mut self.socket).poll_flush(context)
     }
 
-    /// The server has nothing more to say: what is under way past it is still answered.
+    /// Completes the fast-path calls that are still in flight, and then closes the socket.
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let this = &mut *self;
-        while !this.is_done() || !this.outgoing.ready.waiting().is_empty() {
-            let end = this.end.get_or_insert_with(|| Box::pin(sleep(LINGER)));
-            if end.as_mut().poll(context).is_ready() {
+        while !this.is_done() || !this.outgoing.ready.pending().is_empty() {
+            let linger_timer = this.linger_timer.get_or_insert_with(|| Box::pin(sleep(LINGER_TIMEOUT)));
+            if linger_timer.as_mut().poll(context).is_ready() {
                 break;
             }
-            let _: Poll<()> = this.poll_judged(context);
-            ready!(this.poll_sent(context))?;
-            // What is written may wait in the socket, too.
+            let _: Poll<()> = this.poll_responses(context);
+            ready!(this.poll_send(context))?;
+            // The socket may buffer writes too.
             ready!(Pin::new(&mut this.socket).poll_flush(context))?;
             if !this.is_done() {
-                this.read.reserve(READ);
-                if ready!(poll_read_buf(Pin::new(&mut this.socket), context, &mut this.read))? == 0 {
+                this.read_buffer.reserve(READ_BYTES);
+                if ready!(poll_read_buf(Pin::new(&mut this.socket), context, &mut this.read_buffer))? == 0 {
                     break;
                 }
-                this.sort();
-                // Nobody is there any more who would read it.
-                this.incoming.forwarded = Forwarded::default();
+                this.process_input();
+                // The server no longer reads, so discard its input.
+                this.incoming.forwarded = ForwardQueue::default();
             }
         }
         Pin::new(&mut this.socket).poll_shutdown(context)

@@ -1,306 +1,310 @@
-//! Puts answers between the frames of the server. Without I/O.
+//! Inserts fast-path responses between the HTTP/2 server's frames. No I/O.
 //!
-//! A caller says how many bytes of messages it takes, on each stream and on the whole connection. The server counts what it sent
-//! itself. What was sent past it is kept back from what the caller takes next, so that its count comes right again; until
-//! then it may say more than the caller takes, and that waits here.
+//! The client has a flow-control window for each stream and for the connection. The server counts only the data that it
+//! sent itself. So the bytes that the fast path sends are deducted from the client's next connection WINDOW_UPDATE,
+//! which corrects the server's count. Until then the server can exceed the real window, and its excess frames are held
+//! here.
 
 use std::collections::VecDeque;
 use std::mem;
 
-use super::call::{Answer, EncodedReply};
-use super::frame::{self, HEAD, Head, MAX_PAYLOAD, flag, kind};
+use super::call::{CallResponse, EncodedReply};
+use super::frame::{self, FrameHeader, HEADER_LEN, MAX_PAYLOAD, flag, kind};
 use super::hpack;
-use super::queue::Queue;
+use super::queue::ByteQueue;
 use super::streams::Streams;
 use dnc_proto::{REQUEST_ID_KEY, TENANT_DEFAULTED_KEY, TENANT_KEY};
 
-/// What a caller takes before it says anything about it, on each stream and in all (RFC 9113, section 6.9.2). Bytes.
-const FIRST_ROOM: i64 = 65_535;
-/// After so many bytes the caller is told that it may send them once more.
-const TAKEN: usize = 16 << 10;
-/// The most that is held for a caller that takes nothing, bytes.
-const MAX_HELD: usize = 16 << 20;
-/// Why a stream ends when nothing is wrong.
+/// The initial flow-control window of each stream and of the connection, in bytes (RFC 9113, section 6.9.2).
+const INITIAL_WINDOW: i64 = 65_535;
+/// After the fast path has received this many bytes, it returns them to the client's send window.
+const WINDOW_UPDATE_THRESHOLD: usize = 16 << 10;
+/// The most server output that is held for a client that does not open its window.
+const MAX_HELD_BYTES: usize = 16 << 20;
+/// The RST_STREAM error code for a normal close.
 const NO_ERROR: [u8; 4] = [0; 4];
-/// The last stream of a server that does not say yet which one is its last.
-const NOT_YET: u32 = u32::MAX >> 1;
+/// In a GOAWAY frame, this ID means that the server has not chosen its last stream yet.
+const MAX_U31: u32 = u32::MAX >> 1;
 
-/// What goes to a caller.
+/// The state of the server-to-client direction.
 pub struct Outgoing<P> {
-    /// May be sent at once.
-    pub ready: Queue,
-    /// What the caller takes on each stream.
-    stream_room: i64,
-    /// What it will, each time that the server has told it that its settings are known.
-    next_stream_room: VecDeque<i64>,
-    /// What it takes in all.
-    room: i64,
-    /// Of that, what was sent past the server and is to be kept back from it.
-    owed: u32,
-    /// The head of the server's next frame, as far as it is there.
-    head: Vec<u8>,
-    /// So many bytes of the server's frame are still to come.
-    left: usize,
-    /// They wait with what is held.
+    /// Bytes that can be sent immediately.
+    pub ready: ByteQueue,
+    /// The client's initial window for each stream.
+    stream_window: i64,
+    /// The next values of `stream_window`. Each takes effect when the server acknowledges a SETTINGS frame.
+    next_stream_windows: VecDeque<i64>,
+    /// The remaining flow-control window of the connection.
+    window: i64,
+    /// Bytes that the fast path sent and that are not yet deducted from the server's window updates.
+    window_debt: u32,
+    /// The bytes so far of the server's next frame header.
+    partial_header: Vec<u8>,
+    /// The payload bytes of the server's current frame that are still to come.
+    frame_remaining: usize,
+    /// Whether the current frame goes to `held` instead of `ready`.
     is_held: bool,
-    /// What the server said, and the caller does not take yet. Whole frames, but for the last one.
-    held: Queue,
-    /// The server's header block goes on in its next frame.
+    /// Server frames that wait for the window to open. Only the last one can be incomplete.
+    held: ByteQueue,
+    /// Whether the server's header block continues in its next frame.
     is_block_open: bool,
-    /// Answers that the caller does not take yet, or that came in the middle of a frame.
-    waiting: Vec<Leaving<P>>,
-    /// Bytes that the caller sent past the server, and was not told yet that it may send again.
-    taken: usize,
+    /// Responses that wait for the window to open, or that arrived in the middle of a server frame.
+    responses: Vec<PendingResponse<P>>,
+    /// Bytes that the fast path received and has not yet returned in a WINDOW_UPDATE.
+    received: usize,
 }
 
-/// An answer of which something has still to leave.
-struct Leaving<P> {
-    answer: Answer<P>,
-    has_begun: bool,
+/// A response that is not completely sent.
+struct PendingResponse<P> {
+    response: CallResponse<P>,
+    headers_sent: bool,
     sent: usize,
 }
 
 // === impl Outgoing ===
 
 impl<P> Outgoing<P> {
-    /// Nothing said yet.
+    /// Creates the state for a new connection.
     pub fn new() -> Outgoing<P> {
         Outgoing {
-            ready: Queue::default(),
-            stream_room: FIRST_ROOM,
-            next_stream_room: VecDeque::new(),
-            room: FIRST_ROOM,
-            owed: 0,
-            head: Vec::with_capacity(HEAD),
-            left: 0,
+            ready: ByteQueue::default(),
+            stream_window: INITIAL_WINDOW,
+            next_stream_windows: VecDeque::new(),
+            window: INITIAL_WINDOW,
+            window_debt: 0,
+            partial_header: Vec::with_capacity(HEADER_LEN),
+            frame_remaining: 0,
             is_held: false,
-            held: Queue::default(),
+            held: ByteQueue::default(),
             is_block_open: false,
-            waiting: Vec::new(),
-            taken: 0,
+            responses: Vec::new(),
+            received: 0,
         }
     }
 
-    /// Takes what the server says.
-    pub fn say(&mut self, mut bytes: &[u8], streams: &mut Streams) {
+    /// Queues bytes that the server wrote.
+    pub fn on_server_write(&mut self, mut bytes: &[u8], streams: &mut Streams) {
         while !bytes.is_empty() {
-            if self.left == 0 {
-                let missing = HEAD - self.head.len();
-                let (some, rest) = bytes.split_at(missing.min(bytes.len()));
-                self.head.extend_from_slice(some);
+            if self.frame_remaining == 0 {
+                let missing = HEADER_LEN - self.partial_header.len();
+                let (chunk, rest) = bytes.split_at(missing.min(bytes.len()));
+                self.partial_header.extend_from_slice(chunk);
                 bytes = rest;
-                let Some(head) = Head::read(&self.head) else {
+                let Some(header) = FrameHeader::read(&self.partial_header) else {
                     return;
                 };
-                self.head.clear();
-                self.begin(head, streams);
-                if head.kind == kind::GOAWAY {
-                    bytes = self.say_last(bytes, streams);
+                self.partial_header.clear();
+                self.start_frame(header, streams);
+                if header.kind == kind::GOAWAY {
+                    bytes = self.rewrite_goaway(bytes, streams);
                 }
             }
-            let (some, rest) = bytes.split_at(self.left.min(bytes.len()));
-            let to = if self.is_held { &mut self.held } else { &mut self.ready };
-            to.bytes.extend_from_slice(some);
-            self.left -= some.len();
+            let (chunk, rest) = bytes.split_at(self.frame_remaining.min(bytes.len()));
+            let queue = if self.is_held { &mut self.held } else { &mut self.ready };
+            queue.bytes.extend_from_slice(chunk);
+            self.frame_remaining -= chunk.len();
             bytes = rest;
         }
     }
 
-    /// A frame of the server begins.
-    fn begin(&mut self, head: Head, streams: &mut Streams) {
-        if head.ends_stream() {
-            streams.theirs.remove(&head.stream);
-        } else if let Some(unheard) = streams.theirs.get_mut(&head.stream) {
-            *unheard = 0;
+    /// Handles the header of the server's next frame.
+    fn start_frame(&mut self, header: FrameHeader, streams: &mut Streams) {
+        if header.ends_stream() {
+            streams.forwarded.remove(&header.stream);
+        } else if let Some(backlog) = streams.forwarded.get_mut(&header.stream) {
+            *backlog = 0;
         }
-        if head.kind == kind::SETTINGS && head.has(flag::ACK) {
-            self.stream_room = self.next_stream_room.pop_front().unwrap_or(self.stream_room);
+        if header.kind == kind::SETTINGS && header.has(flag::ACK) {
+            self.stream_window = self.next_stream_windows.pop_front().unwrap_or(self.stream_window);
         }
-        // What concerns the connection alone never waits.
-        let waits = [kind::DATA, kind::HEADERS, kind::CONTINUATION, kind::RST_STREAM, kind::PUSH_PROMISE];
-        let is_behind = !self.held.waiting().is_empty() && waits.contains(&head.kind);
-        self.left = head.length;
-        self.is_held = is_behind || !self.takes(head);
+        // Connection-level frames are never held.
+        let stream_kinds = [kind::DATA, kind::HEADERS, kind::CONTINUATION, kind::RST_STREAM, kind::PUSH_PROMISE];
+        let is_behind = !self.held.pending().is_empty() && stream_kinds.contains(&header.kind);
+        self.frame_remaining = header.length;
+        self.is_held = is_behind || !self.fits_window(header);
         if self.is_held {
-            head.write(&mut self.held.bytes);
+            header.write(&mut self.held.bytes);
         } else {
-            self.pass(head);
+            self.send_header(header);
         }
     }
 
-    /// Whether the caller takes a frame.
-    fn takes(&self, head: Head) -> bool {
-        head.kind != kind::DATA || head.length as i64 <= self.room
+    /// Whether the connection window allows this frame.
+    fn fits_window(&self, header: FrameHeader) -> bool {
+        header.kind != kind::DATA || header.length as i64 <= self.window
     }
 
-    /// A frame of the server is sent.
-    fn pass(&mut self, head: Head) {
-        match head.kind {
-            kind::DATA => self.room -= head.length as i64,
+    /// Queues the header of a server frame for sending, and charges its data to the window.
+    fn send_header(&mut self, header: FrameHeader) {
+        match header.kind {
+            kind::DATA => self.window -= header.length as i64,
             kind::HEADERS | kind::CONTINUATION | kind::PUSH_PROMISE => {
-                self.is_block_open = !head.has(flag::END_HEADERS)
+                self.is_block_open = !header.has(flag::END_HEADERS)
             }
             _ => {}
         }
-        head.write(&mut self.ready.bytes);
+        header.write(&mut self.ready.bytes);
     }
 
-    /// The server names the last stream that it answers: those that are answered past it count, too. What follows that.
-    fn say_last<'a>(&mut self, bytes: &'a [u8], streams: &Streams) -> &'a [u8] {
-        match frame::number(bytes) {
-            Some(last) if last != NOT_YET && self.left >= 4 => {
-                self.ready.bytes.extend_from_slice(&last.max(streams.last).to_be_bytes());
-                self.left -= 4;
+    /// Raises the last stream ID in the server's GOAWAY to include fast-path streams. Returns the unconsumed bytes.
+    fn rewrite_goaway<'a>(&mut self, bytes: &'a [u8], streams: &Streams) -> &'a [u8] {
+        match frame::read_u31(bytes) {
+            Some(last) if last != MAX_U31 && self.frame_remaining >= 4 => {
+                self.ready.bytes.extend_from_slice(&last.max(streams.last_id).to_be_bytes());
+                self.frame_remaining -= 4;
                 &bytes[4..]
             }
             _ => bytes,
         }
     }
 
-    /// The caller takes more than it did; by how much the server is to know of it.
-    pub fn widen(&mut self, more: u32) -> u32 {
-        self.room += i64::from(more);
-        let kept_back = self.owed.min(more);
-        self.owed -= kept_back;
-        more - kept_back
+    /// Applies a connection WINDOW_UPDATE from the client. Returns the increment to forward to the server.
+    pub fn on_window_update(&mut self, increment: u32) -> u32 {
+        self.window += i64::from(increment);
+        let deducted = self.window_debt.min(increment);
+        self.window_debt -= deducted;
+        increment - deducted
     }
 
-    /// The caller has new settings, and may have said what it takes on each stream. It counts by that once it is told that they are known.
-    pub fn set(&mut self, stream_room: Option<u32>) {
-        let last = self.next_stream_room.back().copied().unwrap_or(self.stream_room);
-        self.next_stream_room.push_back(stream_room.map_or(last, i64::from));
+    /// Records a client SETTINGS frame, with its initial stream window if it has one. The client uses that value once
+    /// the server acknowledges the frame.
+    pub fn on_settings(&mut self, stream_window: Option<u32>) {
+        let last = self.next_stream_windows.back().copied().unwrap_or(self.stream_window);
+        self.next_stream_windows.push_back(stream_window.map_or(last, i64::from));
     }
 
-    /// Whether all that was said has left, or is about to.
+    /// Whether all output was sent or is in `ready`.
     pub fn is_done(&self) -> bool {
-        self.waiting.is_empty() && self.held.waiting().is_empty()
+        self.responses.is_empty() && self.held.pending().is_empty()
     }
 
-    /// Whether more waits for a caller that takes nothing than is worth waiting for.
+    /// Whether too much output is held for a client that is not reading.
     pub fn is_stuck(&self) -> bool {
-        self.held.waiting().len() > MAX_HELD
+        self.held.pending().len() > MAX_HELD_BYTES
     }
 
-    /// The caller sent so many bytes past the server.
-    pub fn took(&mut self, bytes: usize) {
-        self.taken += bytes;
+    /// Records DATA bytes that the fast path consumed instead of the server.
+    pub fn record_received(&mut self, bytes: usize) {
+        self.received += bytes;
     }
 
-    /// Takes an answer.
-    pub fn answer(&mut self, answer: Answer<P>, streams: &mut Streams) {
-        let mut leaving = Leaving { answer, has_begun: false, sent: 0 };
-        if !self.send(&mut leaving, streams) {
-            self.waiting.push(leaving);
+    /// Sends a fast-path response, or queues it until it can be sent.
+    pub fn respond(&mut self, response: CallResponse<P>, streams: &mut Streams) {
+        let mut pending = PendingResponse { response, headers_sent: false, sent: 0 };
+        if !self.send(&mut pending, streams) {
+            self.responses.push(pending);
         }
     }
 
-    /// Sends what can be sent by now.
-    pub fn go_on(&mut self, streams: &mut Streams) {
+    /// Moves everything that can be sent now to `ready`.
+    pub fn flush(&mut self, streams: &mut Streams) {
         while !self.is_within_frame()
-            && let Some(head) = Head::read(self.held.waiting())
-            && let Some(payload) = self.held.waiting().get(HEAD..HEAD + head.length)
+            && let Some(header) = FrameHeader::read(self.held.pending())
+            && let Some(payload) = self.held.pending().get(HEADER_LEN..HEADER_LEN + header.length)
         {
-            // Of a message the part goes that the caller takes: it may wait for that before it takes more.
-            let takes = if self.takes(head) { head.length } else { usize::try_from(self.room).unwrap_or(0) };
-            let is_whole = takes == head.length;
-            if !is_whole && (takes == 0 || head.has(flag::PADDED)) {
+            // Split a DATA frame to fill the window, because the client may wait for that data before it opens the
+            // window again.
+            let count =
+                if self.fits_window(header) { header.length } else { usize::try_from(self.window).unwrap_or(0) };
+            let is_whole = count == header.length;
+            if !is_whole && (count == 0 || header.has(flag::PADDED)) {
                 break;
             }
-            let payload = payload[..takes].to_vec();
-            let flags = if is_whole { head.flags } else { 0 };
-            self.pass(Head { length: takes, flags, ..head });
+            let payload = payload[..count].to_vec();
+            let flags = if is_whole { header.flags } else { 0 };
+            self.send_header(FrameHeader { length: count, flags, ..header });
             self.ready.bytes.extend_from_slice(&payload);
-            self.held.take(HEAD + takes);
+            self.held.consume(HEADER_LEN + count);
             if !is_whole {
-                self.held.put_back(&Head { length: head.length - takes, ..head }.bytes());
+                self.held.push_front(&FrameHeader { length: header.length - count, ..header }.to_bytes());
             }
         }
-        if !self.waiting.is_empty() {
-            let mut waiting = mem::take(&mut self.waiting);
-            waiting.retain_mut(|leaving| !self.send(leaving, streams));
-            self.waiting = waiting;
+        if !self.responses.is_empty() {
+            let mut responses = mem::take(&mut self.responses);
+            responses.retain_mut(|pending| !self.send(pending, streams));
+            self.responses = responses;
         }
-        if self.taken >= TAKEN && self.is_between_frames() {
-            let more = u32::try_from(mem::take(&mut self.taken)).unwrap_or(NOT_YET);
-            Head::new(kind::WINDOW_UPDATE, 0, 0, 4).write(&mut self.ready.bytes);
-            self.ready.bytes.extend_from_slice(&more.to_be_bytes());
+        if self.received >= WINDOW_UPDATE_THRESHOLD && self.is_between_frames() {
+            let increment = u32::try_from(mem::take(&mut self.received)).unwrap_or(MAX_U31);
+            FrameHeader::new(kind::WINDOW_UPDATE, 0, 0, 4).write(&mut self.ready.bytes);
+            self.ready.bytes.extend_from_slice(&increment.to_be_bytes());
         }
     }
 
     /// Whether the rest of a frame must come next.
     fn is_within_frame(&self) -> bool {
-        self.left > 0 && !self.is_held
+        self.frame_remaining > 0 && !self.is_held
     }
 
-    /// Whether any frame may begin here.
+    /// Whether a frame can be inserted here.
     fn is_between_frames(&self) -> bool {
         !self.is_block_open && !self.is_within_frame()
     }
 
-    /// Sends of an answer what the caller takes; whether nothing is left of it.
-    fn send(&mut self, leaving: &mut Leaving<P>, streams: &mut Streams) -> bool {
-        let stream = leaving.answer.stream;
-        let Some(ours) = streams.ours.get_mut(&stream) else {
-            // The caller took its call back.
+    /// Sends as much of a response as the windows allow. Returns whether the response is finished.
+    fn send(&mut self, pending: &mut PendingResponse<P>, streams: &mut Streams) -> bool {
+        let stream = pending.response.stream;
+        let Some(fast) = streams.fast.get_mut(&stream) else {
+            // The client canceled the call.
             return true;
         };
         if !self.is_between_frames() {
             return false;
         }
         let out = &mut self.ready.bytes;
-        match &leaving.answer.told {
-            Ok(told) => {
-                if !mem::replace(&mut leaving.has_begun, true) {
-                    write_beginning(out, stream, told);
+        match &pending.response.result {
+            Ok(reply) => {
+                if !mem::replace(&mut pending.headers_sent, true) {
+                    write_response_headers(out, stream, reply);
                 }
-                while leaving.sent < told.body.len() {
-                    let rest = &told.body[leaving.sent..];
-                    let room = self.room.min(self.stream_room + ours.room);
-                    let some = rest.len().min(MAX_PAYLOAD).min(usize::try_from(room).unwrap_or(0));
-                    if some == 0 {
+                while pending.sent < reply.body.len() {
+                    let rest = &reply.body[pending.sent..];
+                    let window = self.window.min(self.stream_window + fast.window_delta);
+                    let count = rest.len().min(MAX_PAYLOAD).min(usize::try_from(window).unwrap_or(0));
+                    if count == 0 {
                         return false;
                     }
-                    Head::new(kind::DATA, 0, stream, some).write(out);
-                    out.extend_from_slice(&rest[..some]);
-                    leaving.sent += some;
-                    ours.room -= some as i64;
-                    self.room -= some as i64;
-                    // A frame's payload fits.
-                    self.owed += some as u32;
+                    FrameHeader::new(kind::DATA, 0, stream, count).write(out);
+                    out.extend_from_slice(&rest[..count]);
+                    pending.sent += count;
+                    fast.window_delta -= count as i64;
+                    self.window -= count as i64;
+                    // A payload length fits in `u32`.
+                    self.window_debt += count as u32;
                 }
-                frame::write_headers(out, stream, true, END);
+                frame::write_headers(out, stream, true, OK_TRAILERS);
             }
             Err(status) => {
-                let mut block = vec![OK];
+                let mut block = vec![STATUS_200];
                 for (name, value) in status.clone().into_http::<()>().headers() {
                     hpack::write(&mut block, name.as_str().as_bytes(), value.as_bytes());
                 }
                 frame::write_headers(out, stream, true, &block);
             }
         }
-        if !ours.has_ended() {
-            // Nobody listens to the rest of what the caller says.
-            Head::new(kind::RST_STREAM, 0, stream, NO_ERROR.len()).write(out);
+        if !fast.has_ended() {
+            // The rest of the request is not needed.
+            FrameHeader::new(kind::RST_STREAM, 0, stream, NO_ERROR.len()).write(out);
             out.extend_from_slice(&NO_ERROR);
         }
-        streams.ours.remove(&stream);
+        streams.fast.remove(&stream);
         true
     }
 }
 
 /// `:status: 200` in one byte (RFC 7541, appendix A).
-const OK: u8 = 0x80 | 8;
-/// The type of what follows, as [`hpack::write`] writes it.
-const GRPC: &[u8] = b"\0\x0ccontent-type\x10application/grpc";
-/// The last headers of a call that went well, written in the same way.
-const END: &[u8] = b"\0\x0bgrpc-status\x010";
+const STATUS_200: u8 = 0x80 | 8;
+/// The `content-type` header, as [`hpack::write`] encodes it.
+const GRPC_CONTENT_TYPE: &[u8] = b"\0\x0ccontent-type\x10application/grpc";
+/// The trailers of a successful call, in the same encoding.
+const OK_TRAILERS: &[u8] = b"\0\x0bgrpc-status\x010";
 
-/// Writes the first headers of an answer that names its request.
-fn write_beginning(out: &mut Vec<u8>, stream: u32, reply: &EncodedReply) {
-    let at = out.len();
-    Head::new(kind::HEADERS, flag::END_HEADERS, stream, 0).write(out);
-    out.push(OK);
-    out.extend_from_slice(GRPC);
+/// Writes the headers of a successful response, with the request ID and the tenant.
+fn write_response_headers(out: &mut Vec<u8>, stream: u32, reply: &EncodedReply) {
+    let start = out.len();
+    FrameHeader::new(kind::HEADERS, flag::END_HEADERS, stream, 0).write(out);
+    out.push(STATUS_200);
+    out.extend_from_slice(GRPC_CONTENT_TYPE);
     hpack::write(out, REQUEST_ID_KEY.as_bytes(), reply.request_id.as_bytes());
     if let Some((name, is_defaulted)) = &reply.tenant {
         hpack::write(out, TENANT_KEY.as_bytes(), name.as_bytes());
@@ -308,7 +312,7 @@ fn write_beginning(out: &mut Vec<u8>, stream: u32, reply: &EncodedReply) {
             hpack::write(out, TENANT_DEFAULTED_KEY.as_bytes(), b"true");
         }
     }
-    // An id or a name is some hundred bytes long at most, so this is the length and leaves the frame's first byte 0.
-    let length = (out.len() - at - HEAD) as u16;
-    out[at + 1..at + 3].copy_from_slice(&length.to_be_bytes());
+    // The ID and the name have at most a few hundred bytes, so the length fits in the low 2 bytes of its 3-byte field.
+    let length = (out.len() - start - HEADER_LEN) as u16;
+    out[start + 1..start + 3].copy_from_slice(&length.to_be_bytes());
 }

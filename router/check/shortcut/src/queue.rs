@@ -1,43 +1,43 @@
-//! Bytes that go in at one end and out at the other.
+//! A FIFO byte queue.
 
-/// What it keeps room for while it is empty, bytes.
-const KEPT: usize = 16 << 10;
+/// The capacity in bytes that an empty queue keeps.
+const IDLE_CAPACITY: usize = 16 << 10;
 
-/// Bytes that wait to be taken.
+/// A FIFO queue whose pending bytes are contiguous.
 #[derive(Default)]
-pub struct Queue {
-    /// New ones go to the end of this.
+pub struct ByteQueue {
+    /// Append new bytes here.
     pub bytes: Vec<u8>,
-    taken: usize,
+    consumed: usize,
 }
 
-// === impl Queue ===
+// === impl ByteQueue ===
 
-impl Queue {
-    /// Those that wait.
-    pub fn waiting(&self) -> &[u8] {
-        &self.bytes[self.taken..]
+impl ByteQueue {
+    /// The bytes that are not consumed yet.
+    pub fn pending(&self) -> &[u8] {
+        &self.bytes[self.consumed..]
     }
 
-    /// Lets go of the first ones.
-    pub fn take(&mut self, count: usize) {
-        self.taken += count;
-        if self.taken == self.bytes.len() {
+    /// Removes the first `count` pending bytes.
+    pub fn consume(&mut self, count: usize) {
+        self.consumed += count;
+        if self.consumed == self.bytes.len() {
             self.bytes.clear();
-            self.bytes.shrink_to(KEPT);
-            self.taken = 0;
-        } else if self.taken >= KEPT.max(self.bytes.len() / 2) {
-            // No more is moved than was taken, so this costs nothing in the long run.
-            self.bytes.drain(..self.taken);
-            self.taken = 0;
+            self.bytes.shrink_to(IDLE_CAPACITY);
+            self.consumed = 0;
+        } else if self.consumed >= IDLE_CAPACITY.max(self.bytes.len() / 2) {
+            // This moves no more bytes than were consumed, so the amortized cost per byte is constant.
+            self.bytes.drain(..self.consumed);
+            self.consumed = 0;
         }
     }
 
-    /// Writes over the last bytes that were taken, so that they wait again. They must have been taken just now.
-    pub fn put_back(&mut self, bytes: &[u8]) {
-        let from = self.taken.saturating_sub(bytes.len());
-        self.bytes.splice(from..self.taken, bytes.iter().copied());
-        self.taken = from;
+    /// Prepends bytes by overwriting the most recently consumed ones. Call it directly after [`Self::consume`].
+    pub fn push_front(&mut self, bytes: &[u8]) {
+        let start = self.consumed.saturating_sub(bytes.len());
+        self.bytes.splice(start..self.consumed, bytes.iter().copied());
+        self.consumed = start;
     }
 }
 
@@ -46,36 +46,36 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_leave_in_their_order_and_leave_no_trace() {
-        let mut queue = Queue::default();
+    fn consumes_in_order_and_clears_when_empty() {
+        let mut queue = ByteQueue::default();
         queue.bytes.extend_from_slice(b"abc");
-        queue.take(2);
+        queue.consume(2);
         queue.bytes.extend_from_slice(b"d");
-        assert_eq!(queue.waiting(), b"cd");
-        queue.take(2);
-        assert!(queue.waiting().is_empty() && queue.bytes.is_empty());
+        assert_eq!(queue.pending(), b"cd");
+        queue.consume(2);
+        assert!(queue.pending().is_empty() && queue.bytes.is_empty());
     }
 
     #[test]
     fn a_queue_that_is_never_empty_does_not_grow() {
-        let mut queue = Queue::default();
+        let mut queue = ByteQueue::default();
         queue.bytes.push(0);
         for _ in 0..1_000 {
             queue.bytes.extend_from_slice(&[7; 1_000]);
-            queue.take(1_000);
-            assert_eq!(queue.waiting().len(), 1);
+            queue.consume(1_000);
+            assert_eq!(queue.pending().len(), 1);
         }
-        assert!(queue.bytes.len() <= 2 * KEPT);
+        assert!(queue.bytes.len() <= 2 * IDLE_CAPACITY);
     }
 
     #[test]
-    fn what_is_put_back_comes_first_again() {
-        for taken in [1, 5] {
-            let mut queue = Queue::default();
+    fn push_front_prepends_bytes() {
+        for consumed in [1, 5] {
+            let mut queue = ByteQueue::default();
             queue.bytes.extend_from_slice(b"abcdefg");
-            queue.take(taken);
-            queue.put_back(b"xyz");
-            assert_eq!(queue.waiting(), [b"xyz", &b"abcdefg"[taken..]].concat());
+            queue.consume(consumed);
+            queue.push_front(b"xyz");
+            assert_eq!(queue.pending(), [b"xyz", &b"abcdefg"[consumed..]].concat());
         }
     }
 }

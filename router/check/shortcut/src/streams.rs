@@ -1,51 +1,50 @@
-//! Which streams of a connection are whose.
+//! Tracks which streams of a connection the fast path serves, and which are forwarded to the HTTP/2 server.
 
 use std::collections::BTreeMap;
 
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::call::{Call, CallMetadata, Method};
-use crate::framing::BadMessage;
+use crate::framing::MessageError;
 
-/// Streams that are answered here at a time. The server has as many of its own.
-const MAX_OURS: usize = 1_024;
-/// Packed bulks of which something is still to come, at a time. What a caller has sent of them is held before anybody knows whether the
-/// router has a place for them; the server asks for that first.
-const MAX_ARRIVING_BULKS: usize = 8;
+/// The most concurrent fast-path streams. The server allows the same number of its own.
+const MAX_FAST_STREAMS: usize = 1_024;
+/// The most partially received packed checks. The fast path buffers them before admission control, whereas the server
+/// admits a request first.
+const MAX_PARTIAL_PACKED: usize = 8;
 
 /// The bytes that calls may buffer on all connections before they are authenticated. Further calls go to the general server.
 static BUFFERS: Semaphore = Semaphore::const_new(128 << 20);
 /// The most bytes of a call's metadata.
-const METADATA_BYTES: usize = 16 << 10;
+const MAX_METADATA_BYTES: usize = 16 << 10;
 
-/// The streams of a connection. One that is in neither set has ended, or was never there.
+/// The open streams of a connection. A stream that is in neither map is closed or was never opened.
 #[derive(Default)]
 pub struct Streams {
-    /// The last one that the caller opened.
-    pub last: u32,
-    /// Open at the server behind this, each with the small frames that it got since the server said something on it.
-    pub theirs: BTreeMap<u32, usize>,
-    /// Answered here: from their headers until their answer has left.
-    pub ours: BTreeMap<u32, Ours>,
-    /// Calls that are being judged, with those that were taken back meanwhile.
-    pub judging: usize,
-    /// The caller wants its headers in a way that only the server keeps to: it answers all that comes from now on.
-    pub are_all_theirs: bool,
+    /// The highest stream ID that the client has opened.
+    pub last_id: u32,
+    /// The server's streams, each with the count of small frames that were forwarded since the server last wrote to it.
+    pub forwarded: BTreeMap<u32, usize>,
+    /// The fast-path streams, from their headers until their response is sent.
+    pub fast: BTreeMap<u32, FastStream>,
+    /// The calls that the handler is processing, including those that the client has canceled.
+    pub in_flight: usize,
+    /// The client's HPACK settings are supported only by the server, so all new streams are forwarded.
+    pub forward_all: bool,
 }
 
-/// A stream that is answered here.
-pub struct Ours {
-    /// What is there of the request; none once it is whole.
-    arriving: Option<Arriving>,
-    /// What the caller takes beyond what it takes on every stream, less what it was sent. Bytes.
-    pub room: i64,
+/// A stream that the fast path serves.
+pub struct FastStream {
+    /// The request so far; `None` once it is complete.
+    partial: Option<PartialRequest>,
+    /// The stream's flow-control window relative to the initial one: window updates minus bytes sent.
+    pub window_delta: i64,
 }
 
-/// A request of which something is still to come.
-struct Arriving {
+struct PartialRequest {
     method: Method,
     metadata: CallMetadata,
-    /// None of it is kept any more if it was too long.
+    /// `None` once the body has exceeded the size limit.
     body: Option<Vec<u8>>,
     _buffer: SemaphorePermit<'static>,
 }
@@ -53,49 +52,53 @@ struct Arriving {
 // === impl Streams ===
 
 impl Streams {
-    /// Whether one more call of this method may be answered here.
-    pub fn has_room(&self, method: Method) -> bool {
-        let is_bulk = |ours: &&Ours| ours.arriving.as_ref().is_some_and(|call| call.method == Method::Packed);
-        self.ours.len().max(self.judging) < MAX_OURS
-            && !self.are_all_theirs
-            && (method != Method::Packed || self.ours.values().filter(is_bulk).count() < MAX_ARRIVING_BULKS)
+    /// Whether the fast path can accept another call of this method.
+    pub fn can_accept(&self, method: Method) -> bool {
+        let is_partial_packed =
+            |fast: &&FastStream| fast.partial.as_ref().is_some_and(|call| call.method == Method::Packed);
+        self.fast.len().max(self.in_flight) < MAX_FAST_STREAMS
+            && !self.forward_all
+            && (method != Method::Packed || self.fast.values().filter(is_partial_packed).count() < MAX_PARTIAL_PACKED)
     }
 }
 
-// === impl Ours ===
+// === impl FastStream ===
 
-impl Ours {
-    /// Opened by its headers. `None` if no buffer is free for its message.
-    pub fn new(method: Method, metadata: CallMetadata) -> Option<Ours> {
-        let buffer = BUFFERS.try_acquire_many((method.max_message() + METADATA_BYTES) as u32).ok()?;
-        Some(Ours { arriving: Some(Arriving { method, metadata, body: Some(Vec::new()), _buffer: buffer }), room: 0 })
+impl FastStream {
+    /// Opens a stream after its headers. Returns `None` if no buffer is free for its message.
+    pub fn new(method: Method, metadata: CallMetadata) -> Option<FastStream> {
+        let buffer = BUFFERS.try_acquire_many((method.max_message_bytes() + MAX_METADATA_BYTES) as u32).ok()?;
+        Some(FastStream {
+            partial: Some(PartialRequest { method, metadata, body: Some(Vec::new()), _buffer: buffer }),
+            window_delta: 0,
+        })
     }
 
-    /// Whether the caller has said all that it wants to say.
+    /// Whether the client has ended its side of the stream.
     pub fn has_ended(&self) -> bool {
-        self.arriving.is_none()
+        self.partial.is_none()
     }
 
-    /// Takes in what the caller says; the call, once it is whole or cannot become one.
-    pub fn hear(&mut self, stream: u32, bytes: &[u8], is_last: bool) -> Option<Call> {
-        let Arriving { method, metadata, body, .. } = self.arriving.as_mut()?;
-        let (method, max) = (*method, method.max_message());
+    /// Adds request data. Returns the call once it is complete or too long.
+    pub fn receive(&mut self, stream: u32, bytes: &[u8], is_last: bool) -> Option<Call> {
+        let PartialRequest { method, metadata, body, .. } = self.partial.as_mut()?;
+        let (method, max) = (*method, method.max_message_bytes());
         let request = match body {
-            // Refused already.
+            // The request was already rejected.
             None => None,
-            Some(before) if before.len() + bytes.len() > max => {
+            Some(buffered) if buffered.len() + bytes.len() > max => {
                 *body = None;
-                Some(Err(BadMessage::TooLong(max)))
+                Some(Err(MessageError::TooLong(max)))
             }
-            // Many come in one piece, and are read where they are.
-            Some(before) if before.is_empty() && is_last => Some(method.read(bytes)),
-            Some(before) => {
-                before.extend_from_slice(bytes);
-                is_last.then(|| method.read(before))
+            // Many requests arrive in one frame, and are decoded without a copy.
+            Some(buffered) if buffered.is_empty() && is_last => Some(method.decode_request(bytes)),
+            Some(buffered) => {
+                buffered.extend_from_slice(bytes);
+                is_last.then(|| method.decode_request(buffered))
             }
         };
         let call = request.map(|request| Call { stream, method, metadata: std::mem::take(metadata), request });
-        self.arriving.take_if(|_| is_last);
+        self.partial.take_if(|_| is_last);
         call
     }
 }
@@ -106,40 +109,40 @@ mod tests {
     use crate::call::Request;
 
     #[test]
-    fn a_call_is_whole_when_the_caller_says_so_in_however_many_pieces() {
+    fn call_completes_at_end_of_stream() {
         let request = Ok(Request::Check(dnc_proto::v1::CheckRequest::default()));
-        let mut whole = Ours::new(Method::Check, CallMetadata::default()).expect("a buffer");
-        assert_eq!(whole.hear(1, &[0; 5], true).map(|call| call.request), Some(request.clone()));
+        let mut whole = FastStream::new(Method::Check, CallMetadata::default()).expect("a buffer");
+        assert_eq!(whole.receive(1, &[0; 5], true).map(|call| call.request), Some(request.clone()));
         assert!(whole.has_ended());
-        let mut pieces = Ours::new(Method::Check, CallMetadata::default()).expect("a buffer");
-        assert!(pieces.hear(1, &[0; 3], false).is_none());
-        assert!(pieces.hear(1, &[0; 2], false).is_none());
-        assert!(!pieces.has_ended());
-        assert_eq!(pieces.hear(1, &[], true).map(|call| call.request), Some(request));
+        let mut split = FastStream::new(Method::Check, CallMetadata::default()).expect("a buffer");
+        assert!(split.receive(1, &[0; 3], false).is_none());
+        assert!(split.receive(1, &[0; 2], false).is_none());
+        assert!(!split.has_ended());
+        assert_eq!(split.receive(1, &[], true).map(|call| call.request), Some(request));
     }
 
     #[test]
-    fn few_bulks_may_arrive_at_a_time_and_many_may_be_judged() {
+    fn packed_limit_counts_only_partial_requests() {
         let mut streams = Streams::default();
-        for stream in 0..MAX_ARRIVING_BULKS as u32 {
-            assert!(streams.has_room(Method::Packed));
-            streams.ours.insert(stream, Ours::new(Method::Packed, CallMetadata::default()).expect("a buffer"));
+        for stream in 0..MAX_PARTIAL_PACKED as u32 {
+            assert!(streams.can_accept(Method::Packed));
+            streams.fast.insert(stream, FastStream::new(Method::Packed, CallMetadata::default()).expect("a buffer"));
         }
-        assert!(!streams.has_room(Method::Packed) && streams.has_room(Method::Check));
-        streams.ours.get_mut(&0).expect("there").hear(0, &[], true);
-        assert!(streams.has_room(Method::Packed));
+        assert!(!streams.can_accept(Method::Packed) && streams.can_accept(Method::Check));
+        streams.fast.get_mut(&0).expect("the stream is open").receive(0, &[], true);
+        assert!(streams.can_accept(Method::Packed));
     }
 
     #[test]
-    fn a_call_that_is_too_long_is_refused_once_and_not_kept() {
-        let max = Method::Check.max_message();
-        let mut long = Ours::new(Method::Check, CallMetadata::default()).expect("a buffer");
-        let refused = |call: Option<Call>| call.map(|call| call.request) == Some(Err(BadMessage::TooLong(max)));
-        assert!(long.hear(1, &vec![0; max], false).is_none());
-        assert!(refused(long.hear(1, &[0; 1], false)));
-        assert!(long.hear(1, &[0; 9], false).is_none());
+    fn oversized_call_is_rejected_once_and_not_buffered() {
+        let max = Method::Check.max_message_bytes();
+        let mut long = FastStream::new(Method::Check, CallMetadata::default()).expect("a buffer");
+        let is_rejected = |call: Option<Call>| call.map(|call| call.request) == Some(Err(MessageError::TooLong(max)));
+        assert!(long.receive(1, &vec![0; max], false).is_none());
+        assert!(is_rejected(long.receive(1, &[0; 1], false)));
+        assert!(long.receive(1, &[0; 9], false).is_none());
         assert!(!long.has_ended());
-        assert!(long.hear(1, &[0; 9], true).is_none());
+        assert!(long.receive(1, &[0; 9], true).is_none());
         assert!(long.has_ended());
     }
 }

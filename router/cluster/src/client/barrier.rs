@@ -1,5 +1,5 @@
-//! Barriers: they tell every shard of a catalog's revision. Changes that wait for one at the same time share it, for each barrier is
-//! an entry in every shard's log.
+//! Barriers: log entries that inform every shard of a catalog revision. Concurrent changes share a barrier, because
+//! each one costs an entry in every shard's log.
 
 use dnc_core::command::ShardCommand;
 use dnc_core::ids::ShardId;
@@ -9,10 +9,9 @@ use tokio::time::{Instant, timeout_at};
 
 use super::ClusterClient;
 
-/// Shards that get a barrier at a time.
-const SHARDS_AT_ONCE: usize = 16;
+const MAX_CONCURRENT_SHARDS: usize = 16;
 
-/// Shards that did not get the barrier.
+/// The shards that did not confirm the barrier.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{} shards did not confirm the change in time, starting with shard {}",
@@ -21,36 +20,37 @@ const SHARDS_AT_ONCE: usize = 16;
 )]
 pub struct BarrierError(pub Vec<ShardId>);
 
-/// The barriers that this process writes, one at a time.
+/// Serializes the barriers that this process writes.
 #[derive(Default)]
 pub(super) struct Barriers {
-    last: Mutex<Option<Written>>,
+    last: Mutex<Option<CompletedBarrier>>,
 }
 
-/// A barrier that all shards have.
+/// A barrier that all shards have applied.
 #[derive(Clone, Copy)]
-struct Written {
+struct CompletedBarrier {
     revision: u64,
-    began: Instant,
+    started: Instant,
 }
 
 // === impl ClusterClient ===
 
 impl ClusterClient {
-    /// Makes sure that no check is judged by an older catalog from here on: a barrier in every shard's log.
+    /// Writes a barrier to every shard's log, so that no later check uses a catalog older than `revision`.
     pub async fn barrier(&self, revision: u64, deadline: Instant) -> Result<(), BarrierError> {
-        let asked = Instant::now();
-        let shards = || (0..self.known().catalog.shard_map.shards()).map(ShardId);
+        let requested_at = Instant::now();
+        let shards = || (0..self.snapshot().catalog.shard_map.shards()).map(ShardId);
         let Ok(mut last) = timeout_at(deadline, self.barriers.last.lock()).await else {
             return Err(BarrierError(shards().collect()));
         };
-        // One that was there before counts for nothing: a shard may have been recovered since, and lack it.
-        if last.is_some_and(|last| last.revision >= revision && last.began >= asked) {
+        // A barrier that started before this call does not count: a shard may have been recovered since then, and lost
+        // it.
+        if last.is_some_and(|last| last.revision >= revision && last.started >= requested_at) {
             return Ok(());
         }
-        let began = Instant::now();
-        // The newest, so that it serves all who wait.
-        let revision = revision.max(self.known().catalog.revision);
+        let started = Instant::now();
+        // Use the newest revision, so that the barrier also covers the waiting callers.
+        let revision = revision.max(self.snapshot().catalog.revision);
         let command = &ShardCommand::Barrier { revision };
         let failed: Vec<ShardId> = futures::stream::iter(shards())
             .map(|shard| async move {
@@ -58,14 +58,14 @@ impl ClusterClient {
                 tracing::warn!(shard = shard.0, revision, %error, "failed to write the barrier");
                 Some(shard)
             })
-            .buffer_unordered(SHARDS_AT_ONCE)
+            .buffer_unordered(MAX_CONCURRENT_SHARDS)
             .filter_map(|failed| async move { failed })
             .collect()
             .await;
         if !failed.is_empty() {
             return Err(BarrierError(failed));
         }
-        *last = Some(Written { revision, began });
+        *last = Some(CompletedBarrier { revision, started });
         Ok(())
     }
 }

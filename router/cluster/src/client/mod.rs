@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 pub use self::barrier::BarrierError;
 use self::barrier::Barriers;
 pub use self::query::QueryError;
-pub use self::status::{NodeReplicas, NodeVersionStatus, NodeWarmed, node_clocks};
+pub use self::status::{NodeReplicas, NodeVersionStatus, NodeWarmResult, node_clocks};
 pub use self::write::WriteError;
 
 /// A [`ShardClient`] that also writes. Clones share it.
@@ -24,20 +24,21 @@ pub use self::write::WriteError;
 pub struct ClusterClient {
     shards: ShardClient,
     barriers: Arc<Barriers>,
-    /// Cancelled once the router has looked for a predecessor.
-    pub(crate) looked: Option<CancellationToken>,
+    /// Canceled once the router has searched for a predecessor: an earlier cluster whose data must be restored first.
+    pub(crate) predecessor_checked: Option<CancellationToken>,
 }
 
 impl ClusterClient {
-    /// Delays the changes that would prevent a restore, until the router has looked for a predecessor.
-    pub fn kept_empty_until(self, looked: CancellationToken) -> Self {
-        Self { looked: Some(looked), ..self }
+    /// Delays the changes that would prevent a restore until the router has searched for a predecessor and canceled the
+    /// token.
+    pub fn delay_changes_until(self, predecessor_checked: CancellationToken) -> Self {
+        Self { predecessor_checked: Some(predecessor_checked), ..self }
     }
 }
 
 impl From<ShardClient> for ClusterClient {
     fn from(shards: ShardClient) -> Self {
-        Self { shards, barriers: Arc::default(), looked: None }
+        Self { shards, barriers: Arc::default(), predecessor_checked: None }
     }
 }
 

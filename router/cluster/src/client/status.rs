@@ -1,6 +1,7 @@
-//! How nodes stand: what an import waits for, what a sweep and a report need to know, and what is warmed.
+//! Requests to all nodes: list version progress for imports, replica status for sweeps and reports, and cache warming.
 //!
-//! They are asked at once: of an import those of the shard map, how they stand all that have an address. An answer counts for the node that was asked only if it names it.
+//! The nodes are queried concurrently. Replica status comes from every node that has an address, and the other requests
+//! go to the nodes in the shard map. A response is accepted only if it has the ID of the queried node.
 
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -17,35 +18,34 @@ use tonic::{Request, Response, Status};
 
 use super::ClusterClient;
 
-/// How long one node may take to answer.
-const ATTEMPT: Duration = Duration::from_secs(2);
+const RPC_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How far a version is on one node.
+/// The progress of a list version on one node.
 #[derive(Clone, Debug)]
 pub struct NodeVersionStatus {
-    /// The node.
+    /// The queried node.
     pub node: NodeId,
-    /// Of each shard with a replica there; or why the node did not answer.
+    /// The progress of each of the node's replicas, or an error message.
     pub result: Result<Vec<wire::ShardVersion>, String>,
 }
 
-/// How the replicas on one node stand.
+/// The status of the replicas on one node.
 #[derive(Clone, Debug)]
 pub struct NodeReplicas {
-    /// The node.
+    /// The queried node.
     pub node: NodeId,
-    /// What it says; or why it did not answer.
+    /// The node's response, or an error message.
     pub result: Result<wire::ReplicasResponse, String>,
-    /// How long it took to answer, if it did.
+    /// The response time, if the node responded.
     pub round_trip: Option<Duration>,
 }
 
-/// What one node read into memory.
+/// The data that one node loaded into memory.
 #[derive(Clone, Debug)]
-pub struct NodeWarmed {
-    /// The node.
+pub struct NodeWarmResult {
+    /// The queried node.
     pub node: NodeId,
-    /// By shard; or why the node did not answer.
+    /// The result for each shard, or an error message.
     pub result: Result<Vec<wire::Warmed>, String>,
 }
 
@@ -57,7 +57,7 @@ pub fn node_clocks(nodes: &[NodeReplicas]) -> Vec<NodeClock> {
 // === impl ClusterClient ===
 
 impl ClusterClient {
-    /// Asks all nodes of the shard map how far a version is on them.
+    /// Queries all nodes in the shard map for the progress of a list version.
     pub async fn version_status(
         &self,
         registry: RegistryId,
@@ -65,84 +65,87 @@ impl ClusterClient {
         deadline: Instant,
     ) -> Vec<NodeVersionStatus> {
         let message = wire::VersionStatusRequest { registry: registry.0, version: version.0 };
-        let limit = deadline.saturating_duration_since(Instant::now()).min(ATTEMPT);
-        let ask = async |mut client: NodeServiceClient<NodeChannel>, request| client.version_status(request).await;
-        let asked = self
-            .ask_all(self.placed(), message, limit, ask, |response: &wire::VersionStatusResponse| response.node)
+        let time_limit = deadline.saturating_duration_since(Instant::now()).min(RPC_TIMEOUT);
+        let call = async |mut client: NodeServiceClient<NodeChannel>, request| client.version_status(request).await;
+        let results = self
+            .call_all(self.shard_map_nodes(), message, time_limit, call, |response: &wire::VersionStatusResponse| {
+                response.node
+            })
             .await;
-        asked
+        results
             .into_iter()
             .map(|(node, result)| NodeVersionStatus { node, result: result.map(|response| response.shards) })
             .collect()
     }
 
-    /// Asks all nodes of the catalog that have an address how their replicas stand.
+    /// Queries all nodes that have an address for the status of their replicas.
     pub async fn replicas(&self, deadline: Instant) -> Vec<NodeReplicas> {
-        let limit = deadline.saturating_duration_since(Instant::now()).min(ATTEMPT);
-        let ask = async |mut client: NodeServiceClient<NodeChannel>, request| {
-            let began = Instant::now();
-            Ok(client.replicas(request).await?.map(|said| (said, began.elapsed())))
+        let time_limit = deadline.saturating_duration_since(Instant::now()).min(RPC_TIMEOUT);
+        let call = async |mut client: NodeServiceClient<NodeChannel>, request| {
+            let started = Instant::now();
+            Ok(client.replicas(request).await?.map(|response| (response, started.elapsed())))
         };
         let message = wire::ReplicasRequest { checksums: false };
-        let asked = self.ask_all(self.joined(), message, limit, ask, |(said, _)| said.node).await;
-        let told = |(node, answer): (_, Result<(_, Duration), _>)| {
-            let round_trip = answer.as_ref().ok().map(|(_, took)| *took);
-            NodeReplicas { node, result: answer.map(|(said, _)| said), round_trip }
+        let results =
+            self.call_all(self.reachable_nodes(), message, time_limit, call, |(response, _)| response.node).await;
+        let to_status = |(node, result): (_, Result<(_, Duration), _>)| {
+            let round_trip = result.as_ref().ok().map(|(_, elapsed)| *elapsed);
+            NodeReplicas { node, result: result.map(|(response, _)| response), round_trip }
         };
-        asked.into_iter().map(told).collect()
+        results.into_iter().map(to_status).collect()
     }
 
-    /// Has all nodes of the shard map read what checks read into memory; of these shards, or all if there are none.
-    pub async fn warm(&self, shards: Vec<u32>, deadline: Instant) -> Vec<NodeWarmed> {
-        let limit = deadline.saturating_duration_since(Instant::now());
-        let ask = async |mut client: NodeServiceClient<NodeChannel>, request| client.warm(request).await;
+    /// Makes all nodes in the shard map load the data for checks into memory. An empty `shards` means all shards.
+    pub async fn warm(&self, shards: Vec<u32>, deadline: Instant) -> Vec<NodeWarmResult> {
+        let time_limit = deadline.saturating_duration_since(Instant::now());
+        let call = async |mut client: NodeServiceClient<NodeChannel>, request| client.warm(request).await;
         let message = wire::WarmRequest { shards };
-        let asked =
-            self.ask_all(self.placed(), message, limit, ask, |response: &wire::WarmResponse| response.node).await;
-        asked
+        let results = self
+            .call_all(self.shard_map_nodes(), message, time_limit, call, |response: &wire::WarmResponse| response.node)
+            .await;
+        results
             .into_iter()
-            .map(|(node, result)| NodeWarmed { node, result: result.map(|response| response.shards) })
+            .map(|(node, result)| NodeWarmResult { node, result: result.map(|response| response.shards) })
             .collect()
     }
 
-    /// The nodes of the shard map.
-    fn placed(&self) -> BTreeSet<NodeId> {
-        self.known().catalog.shard_map.replicas.iter().flatten().copied().collect()
+    fn shard_map_nodes(&self) -> BTreeSet<NodeId> {
+        self.snapshot().catalog.shard_map.replicas.iter().flatten().copied().collect()
     }
 
-    /// All nodes that can be asked, with replicas or without.
-    fn joined(&self) -> BTreeSet<NodeId> {
-        let known = self.known();
-        known.catalog.nodes.values().filter(|node| node.is_reachable()).map(|node| node.id).collect()
+    /// All nodes that can be queried, whether or not they have replicas.
+    fn reachable_nodes(&self) -> BTreeSet<NodeId> {
+        let snapshot = self.snapshot();
+        snapshot.catalog.nodes.values().filter(|node| node.is_reachable()).map(|node| node.id).collect()
     }
 
-    async fn ask_all<M: Clone, R, F>(
+    async fn call_all<M: Clone, R, F>(
         &self,
-        asked: BTreeSet<NodeId>,
+        targets: BTreeSet<NodeId>,
         message: M,
-        limit: Duration,
-        ask: impl Fn(NodeServiceClient<NodeChannel>, Request<M>) -> F,
+        time_limit: Duration,
+        call: impl Fn(NodeServiceClient<NodeChannel>, Request<M>) -> F,
         node_of: fn(&R) -> NodeId,
     ) -> Vec<(NodeId, Result<R, String>)>
     where
         F: Future<Output = Result<Response<R>, Status>>,
     {
-        let known = self.known();
-        let (ask, known, message) = (&ask, &known, &message);
-        join_all(asked.into_iter().map(|node| async move {
-            let answered = async {
-                let client = self.nodes().client(&known.catalog, node).map_err(|s| s.message().to_owned())?;
-                let request = nodes::request(&known.catalog, node, message.clone(), limit);
-                match timeout(limit, ask(client, request)).await {
+        let snapshot = self.snapshot();
+        let (call, snapshot, message) = (&call, &snapshot, &message);
+        join_all(targets.into_iter().map(|node| async move {
+            let received = async {
+                let client = self.nodes().client(&snapshot.catalog, node).map_err(|s| s.message().to_owned())?;
+                let request = nodes::request(&snapshot.catalog, node, message.clone(), time_limit);
+                match timeout(time_limit, call(client, request)).await {
                     Ok(Ok(response)) => Ok(response.into_inner()),
                     Ok(Err(status)) => Err(status.message().to_owned()),
                     Err(_) => Err("request timed out".to_owned()),
                 }
             };
-            let result = answered.await.and_then(|response| {
-                let answered = node_of(&response);
-                let why = || format!("node {answered} responded at the address of node {node}");
-                if self.is_from(node, answered) { Ok(response) } else { Err(why()) }
+            let result = received.await.and_then(|response| {
+                let received = node_of(&response);
+                let wrong_node = || format!("node {received} responded at the address of node {node}");
+                if self.verify_responder(node, received) { Ok(response) } else { Err(wrong_node()) }
             });
             (node, result)
         }))

@@ -1,6 +1,6 @@
-//! Writing to a shard's log: find the leader, and repeat until it is done or the time is up.
+//! Writes to a shard's log. Finds the leader, and retries until the write succeeds or the deadline passes.
 //!
-//! Every command is safe to repeat, so an attempt whose outcome is unknown is simply made again.
+//! Every command is idempotent, so an attempt with an unknown outcome is simply retried.
 
 use std::time::Duration;
 
@@ -16,50 +16,49 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::ClusterClient;
 
-/// How long one attempt may take: longer than a commit, shorter than an election.
-const ATTEMPT: Duration = Duration::from_millis(1_000);
+/// Longer than a commit, and shorter than an election.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(1_000);
 /// Delays between attempts.
 const RETRY: RetryPolicy = RetryPolicy::exact(Duration::from_millis(10), Duration::from_millis(200));
 
 /// Why a write was not acknowledged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WriteError {
-    /// Surely not done: no leader took it.
+    /// Definitely not applied: no leader accepted the write.
     #[error("no leader of shard {0} was found in time")]
     NoLeader(ShardId),
-    /// Surely not done: its leader takes no writes now, and nobody else took over in time.
-    #[error("shard {shard} is not accepting writes: {why}")]
-    Held {
-        /// The shard.
+    /// Definitely not applied: the leader is not accepting writes, and no other replica took over in time.
+    #[error("shard {shard} is not accepting writes: {reason}")]
+    NotAccepting {
+        /// The target shard.
         shard: ShardId,
-        /// What the leader's node says.
-        why: String,
+        /// The error message from the leader's node.
+        reason: String,
     },
-    /// It may have been done, or may still be. Repeating it is safe.
+    /// The write may have been applied, or may still be. It is safe to retry.
     #[error("shard {0} did not respond in time; the write may have been applied, and it is safe to retry")]
     Unknown(ShardId),
-    /// The shards are not placed yet.
+    /// The shards are not assigned to nodes yet.
     #[error("the shards are not placed yet")]
     NotPlaced,
-    /// The reply cannot be read.
+    /// The reply cannot be decoded.
     #[error("failed to decode the response of shard {0}")]
     BadReply(ShardId),
 }
 
-/// How one attempt ended.
-enum Attempt {
+enum AttemptOutcome {
     Done(Vec<u8>),
     NotLeader(NodeId),
     Unknown,
-    Refused,
-    /// Refused for now, and why.
-    Held(String),
+    Rejected,
+    /// The node is temporarily not accepting writes, for this reason.
+    NotAccepting(String),
 }
 
 // === impl ClusterClient ===
 
 impl ClusterClient {
-    /// Writes a command to a shard's log. Its reply, once it is committed and applied on the leader.
+    /// Writes a command to a shard's log. Returns the reply once the command is committed and applied on the leader.
     pub async fn write(
         &self,
         shard: ShardId,
@@ -67,117 +66,117 @@ impl ClusterClient {
         deadline: Instant,
     ) -> Result<ShardReply, WriteError> {
         let encoded = codec::encode(command);
-        let mut maybe_done = false;
-        let mut held = None;
+        let mut maybe_applied = false;
+        let mut last_reason = None;
         let mut backoff = RETRY.backoff();
-        let mut turn = self.nodes().turn();
+        let mut rotation = self.nodes().next_rotation();
         loop {
-            let known = self.known();
-            // While a replica moves, the new one may lead before the shard map names it.
-            let hosts = known.catalog.hosts(shard);
+            let snapshot = self.snapshot();
+            // During a move, the new replica can become leader before the shard map lists it.
+            let hosts = snapshot.catalog.hosts(shard);
             if hosts.is_empty() {
                 return Err(WriteError::NotPlaced);
             }
             let hinted = self.nodes().leader(shard);
             let node = hinted.unwrap_or_else(|| {
-                turn += 1;
-                hosts[turn % hosts.len()]
+                rotation += 1;
+                hosts[rotation % hosts.len()]
             });
-            match self.attempt(node, shard, &encoded, deadline).await {
-                Attempt::Done(reply) => {
-                    self.nodes().note_leader(shard, node);
+            match self.try_write(node, shard, &encoded, deadline).await {
+                AttemptOutcome::Done(reply) => {
+                    self.nodes().record_leader(shard, node);
                     return codec::decode(&reply).map_err(|_| WriteError::BadReply(shard));
                 }
-                Attempt::NotLeader(leader) if leader != 0 && leader != node => {
-                    self.nodes().note_leader(shard, leader);
+                AttemptOutcome::NotLeader(leader) if leader != 0 && leader != node => {
+                    self.nodes().record_leader(shard, leader);
                 }
-                Attempt::NotLeader(_) => self.nodes().forget_leader(shard),
-                Attempt::Refused => {
+                AttemptOutcome::NotLeader(_) => self.nodes().forget_leader(shard),
+                AttemptOutcome::Rejected => {
                     self.nodes().forget_leader(shard);
                     if matches!(command, ShardCommand::Barrier { .. }) {
-                        // A node takes a barrier only for a catalog that it knows.
-                        self.offer_soon(node, &known);
+                        // A node accepts a barrier only for a catalog revision that it has.
+                        self.push_catalog(node, &snapshot);
                     }
                 }
-                Attempt::Held(why) => {
-                    // It hands its leadership over: the others are asked meanwhile.
-                    held = Some(why);
+                AttemptOutcome::NotAccepting(reason) => {
+                    // The node is transferring its leadership, so try the others meanwhile.
+                    last_reason = Some(reason);
                     self.nodes().forget_leader(shard);
                 }
-                Attempt::Unknown => {
-                    maybe_done = true;
+                AttemptOutcome::Unknown => {
+                    maybe_applied = true;
                     self.nodes().forget_leader(shard);
                 }
             }
-            let pause = backoff.next_delay();
-            if Instant::now() + pause >= deadline {
-                return Err(match held {
-                    _ if maybe_done => WriteError::Unknown(shard),
-                    Some(why) => WriteError::Held { shard, why },
+            let delay = backoff.next_delay();
+            if Instant::now() + delay >= deadline {
+                return Err(match last_reason {
+                    _ if maybe_applied => WriteError::Unknown(shard),
+                    Some(reason) => WriteError::NotAccepting { shard, reason },
                     None => WriteError::NoLeader(shard),
                 });
             }
-            sleep(pause).await;
+            sleep(delay).await;
         }
     }
 
-    async fn attempt(&self, node: NodeId, shard: ShardId, command: &[u8], deadline: Instant) -> Attempt {
-        let known = self.known();
-        let Ok(mut client) = self.nodes().client(&known.catalog, node) else {
-            return Attempt::Refused;
+    async fn try_write(&self, node: NodeId, shard: ShardId, command: &[u8], deadline: Instant) -> AttemptOutcome {
+        let snapshot = self.snapshot();
+        let Ok(mut client) = self.nodes().client(&snapshot.catalog, node) else {
+            return AttemptOutcome::Rejected;
         };
-        let limit = deadline.saturating_duration_since(Instant::now()).min(ATTEMPT);
-        if limit.is_zero() {
-            // Nothing is sent, so nothing can be done.
-            return Attempt::Refused;
+        let time_limit = deadline.saturating_duration_since(Instant::now()).min(ATTEMPT_TIMEOUT);
+        if time_limit.is_zero() {
+            // Nothing was sent, so the write cannot have been applied.
+            return AttemptOutcome::Rejected;
         }
         let message = wire::ShardWriteRequest {
             shard: shard.0,
             command: command.to_vec(),
-            limit_ms: u32::try_from(limit.as_millis()).unwrap_or(u32::MAX),
-            generation: known.catalog.generation(shard),
+            limit_ms: u32::try_from(time_limit.as_millis()).unwrap_or(u32::MAX),
+            generation: snapshot.catalog.generation(shard),
         };
-        let request = nodes::request(&known.catalog, node, message, limit);
-        let outcome = match timeout(limit, client.write(request)).await {
+        let request = nodes::request(&snapshot.catalog, node, message, time_limit);
+        let outcome = match timeout(time_limit, client.write(request)).await {
             Ok(Ok(response)) => {
                 let response = response.into_inner();
-                if !self.is_from(node, response.node) {
-                    // Whoever it was may have done it.
-                    return Attempt::Unknown;
+                if !self.verify_responder(node, response.node) {
+                    // The node that responded may have applied the write.
+                    return AttemptOutcome::Unknown;
                 }
                 response.outcome
             }
             Ok(Err(status)) => {
                 tracing::debug!(node, shard = shard.0, code = ?status.code(), "write");
-                // A connection that broke may have carried the command.
+                // A broken connection may still have delivered the command.
                 return match status.code() {
-                    tonic::Code::NotFound | tonic::Code::InvalidArgument => Attempt::Refused,
-                    // Too much at once, or a disk that is not well.
-                    tonic::Code::ResourceExhausted => Attempt::Held(status.message().to_owned()),
-                    // Another node, or another cluster's, listens there.
+                    tonic::Code::NotFound | tonic::Code::InvalidArgument => AttemptOutcome::Rejected,
+                    // The node is overloaded, or its disk is unhealthy.
+                    tonic::Code::ResourceExhausted => AttemptOutcome::NotAccepting(status.message().to_owned()),
+                    // The address now belongs to a different node or cluster.
                     tonic::Code::FailedPrecondition => {
                         self.nodes().disconnect(node);
-                        Attempt::Refused
+                        AttemptOutcome::Rejected
                     }
                     _ => {
-                        self.nodes().suspect(node);
-                        if never_left(&status) { Attempt::Refused } else { Attempt::Unknown }
+                        self.nodes().mark_unresponsive(node);
+                        if never_left(&status) { AttemptOutcome::Rejected } else { AttemptOutcome::Unknown }
                     }
                 };
             }
             Err(_) => {
-                self.nodes().suspect(node);
-                return Attempt::Unknown;
+                self.nodes().mark_unresponsive(node);
+                return AttemptOutcome::Unknown;
             }
         };
         match outcome {
-            Some(Outcome::Reply(reply)) => Attempt::Done(reply),
-            Some(Outcome::NotLeader(leader)) => Attempt::NotLeader(leader),
-            Some(Outcome::Unknown(why)) => {
-                tracing::debug!(node, shard = shard.0, why, "write outcome unknown");
-                Attempt::Unknown
+            Some(Outcome::Reply(reply)) => AttemptOutcome::Done(reply),
+            Some(Outcome::NotLeader(leader)) => AttemptOutcome::NotLeader(leader),
+            Some(Outcome::Unknown(reason)) => {
+                tracing::debug!(node, shard = shard.0, why = reason, "write outcome unknown");
+                AttemptOutcome::Unknown
             }
-            None => Attempt::Unknown,
+            None => AttemptOutcome::Unknown,
         }
     }
 }

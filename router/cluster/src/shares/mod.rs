@@ -1,6 +1,6 @@
 //! A limit of one router that is divided among accounts by the rule in [`dnc_core::share`].
 
-mod turns;
+mod retry_schedule;
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -12,9 +12,9 @@ use dnc_core::ids::TenantId;
 use dnc_core::share::{Claimant, Shortage, Usage};
 use parking_lot::Mutex;
 
-use self::turns::Turns;
+use self::retry_schedule::RetrySchedule;
 
-/// Who is charged.
+/// The party that usage is charged to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Account {
     /// A tenant.
@@ -28,8 +28,8 @@ pub enum Account {
 /// A rejected claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shortfall {
-    /// What is used up.
-    pub of: Shortage,
+    /// Whether the whole limit or only the account's share is exhausted.
+    pub shortage: Shortage,
     /// When to retry.
     pub retry_after: Duration,
 }
@@ -39,11 +39,11 @@ pub struct Shortfall {
 pub struct Shares {
     limit: usize,
     started: Instant,
-    used: Mutex<Used>,
+    ledger: Mutex<Ledger>,
 }
 
 #[derive(Debug, Default)]
-struct Used {
+struct Ledger {
     total: Load,
     /// Only the accounts that have a permit.
     by_account: HashMap<Account, Load, foldhash::fast::FixedState>,
@@ -54,7 +54,7 @@ struct Load {
     amount: usize,
     permits: usize,
     released: u64,
-    turns: Turns,
+    retries: RetrySchedule,
 }
 
 /// A part of a limit. Dropping it frees that part.
@@ -78,31 +78,36 @@ impl Account {
 }
 
 impl Shares {
-    /// A limit of which nothing is in use.
+    /// Creates a limit with no usage.
     pub fn new(limit: usize) -> Arc<Self> {
-        Arc::new(Self { limit, started: Instant::now(), used: Mutex::default() })
+        Arc::new(Self { limit, started: Instant::now(), ledger: Mutex::default() })
     }
 
-    /// The limit.
+    /// The total for all accounts.
     pub fn limit(&self) -> usize {
         self.limit
     }
 
     /// Claims an amount for an account.
-    pub fn take(self: &Arc<Self>, account: Account, amount: usize, catalog: &Catalog) -> Result<Permit, Shortfall> {
+    pub fn try_acquire(
+        self: &Arc<Self>,
+        account: Account,
+        amount: usize,
+        catalog: &Catalog,
+    ) -> Result<Permit, Shortfall> {
         let claimant = account.claimant(catalog);
         self.add(account, claimant, amount, 1)?;
         Ok(Permit { shares: Arc::clone(self), account, claimant, amount })
     }
 
     fn add(&self, account: Account, claimant: Claimant, amount: usize, permits: usize) -> Result<(), Shortfall> {
-        let Used { total, by_account } = &mut *self.used.lock();
+        let Ledger { total, by_account } = &mut *self.ledger.lock();
         let own = by_account.get_mut(&account);
         let usage = Usage { limit: self.limit, total: total.amount, own: own.as_ref().map_or(0, |own| own.amount) };
-        if let Err(of) = usage.check(claimant, amount) {
-            let load = own.filter(|_| of == Shortage::Share).unwrap_or(total);
-            let retry_after = load.turns.next(self.started.elapsed(), load.released, load.permits);
-            return Err(Shortfall { of, retry_after });
+        if let Err(shortage) = usage.check(claimant, amount) {
+            let load = own.filter(|_| shortage == Shortage::Share).unwrap_or(total);
+            let retry_after = load.retries.next_delay(self.started.elapsed(), load.released, load.permits);
+            return Err(Shortfall { shortage, retry_after });
         }
         for load in [total, by_account.entry(account).or_default()] {
             load.amount += amount;
@@ -125,7 +130,7 @@ impl Permit {
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        let Used { total, by_account } = &mut *self.shares.used.lock();
+        let Ledger { total, by_account } = &mut *self.shares.ledger.lock();
         let own = by_account.get_mut(&self.account).expect("an account stays until its last permit is dropped");
         for load in [total, &mut *own] {
             load.amount -= self.amount;
@@ -141,41 +146,41 @@ impl Drop for Permit {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::Fake;
+    use crate::testing::FakeCluster;
 
     const NOISY: Account = Account::Tenant(TenantId(2));
     const QUIET: Account = Account::Tenant(TenantId(3));
 
     fn with_tenants(names: &[&str]) -> Catalog {
-        let mut catalog = Fake::founded().shared().known().catalog.clone();
+        let mut catalog = FakeCluster::bootstrapped().shared().snapshot().catalog.clone();
         for name in names {
             catalog.apply(dnc_core::catalog::Change::CreateTenant { name: (*name).into(), terms: Default::default() });
         }
         catalog
     }
 
-    fn take_all(shares: &Arc<Shares>, account: Account, catalog: &Catalog) -> Vec<Permit> {
-        std::iter::from_fn(|| shares.take(account, 1, catalog).ok()).collect()
+    fn acquire_all(shares: &Arc<Shares>, account: Account, catalog: &Catalog) -> Vec<Permit> {
+        std::iter::from_fn(|| shares.try_acquire(account, 1, catalog).ok()).collect()
     }
 
     #[test]
     fn a_tenant_is_limited_to_its_share_only_if_there_are_others() {
         let (shares, several) = (Shares::new(12), with_tenants(&["noisy", "quiet"]));
-        assert_eq!(take_all(&shares, NOISY, &with_tenants(&[])).len(), 12);
-        let held = [NOISY, QUIET, Account::Cluster].map(|account| take_all(&shares, account, &several));
-        assert_eq!(held.each_ref().map(Vec::len), [6, 3, 2]);
-        assert_eq!(shares.take(NOISY, 1, &several).expect_err("over its share").of, Shortage::Share);
+        assert_eq!(acquire_all(&shares, NOISY, &with_tenants(&[])).len(), 12);
+        let permits = [NOISY, QUIET, Account::Cluster].map(|account| acquire_all(&shares, account, &several));
+        assert_eq!(permits.each_ref().map(Vec::len), [6, 3, 2]);
+        assert_eq!(shares.try_acquire(NOISY, 1, &several).expect_err("over its share").shortage, Shortage::Share);
     }
 
     #[test]
     fn a_permit_grows_within_the_share_and_frees_all_that_it_had() {
         let (shares, catalog) = (Shares::new(160), with_tenants(&["noisy"]));
-        let mut permit = shares.take(NOISY, 10, &catalog).expect("free");
+        let mut permit = shares.try_acquire(NOISY, 10, &catalog).expect("within the limit");
         permit.grow_to(80).expect("within the share");
-        permit.grow_to(20).expect("it has more");
+        permit.grow_to(20).expect("the permit is already larger");
         assert!(permit.grow_to(81).is_err());
         drop(permit);
-        let used = shares.used.lock();
-        assert_eq!((used.total.amount, used.by_account.len()), (0, 0));
+        let ledger = shares.ledger.lock();
+        assert_eq!((ledger.total.amount, ledger.by_account.len()), (0, 0));
     }
 }

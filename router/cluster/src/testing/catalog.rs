@@ -1,24 +1,24 @@
-//! The catalog of the fake: founded, and filled with registries and tenants.
+//! Constructors of the fake cluster, and helpers that add registries and tenants to its catalog.
 
 use std::sync::Arc;
 
-use dnc_core::catalog::{Catalog, Change, Decision, Founding, NewRegistry, Node, NodeAddresses, ShardMap};
+use dnc_core::catalog::{BootstrapConfig, Catalog, Change, Decision, NewRegistry, Node, NodeAddresses, ShardMap};
 use dnc_core::ids::TenantId;
 use dnc_core::registry::{Content, Coverage, LoadReport, RegistryKind, Settings, Source};
 use dnc_core::release::{LEVEL, Release};
-use dnc_core::tenant::Terms;
+use dnc_core::tenant::ListTerms;
 use dnc_meta_client::CatalogCache;
 
-use super::{Fake, SHARDS};
+use super::{FakeCluster, SHARDS};
 
-/// Loads and activates one more federal list, of today.
+/// Activates a new, empty version of the federal list, dated today.
 pub fn activate(catalog: &mut Catalog) {
-    let registry = catalog.registry_named("federal").expect("made").id;
+    let registry = catalog.registry_named("federal").expect("the federal registry exists").id;
     let from = catalog.active(registry);
     let load = u128::from(catalog.next.version) + 1;
-    let begun = catalog.apply(Change::BeginVersion { registry, load, now_ms: 0 });
-    let Decision::Version { id: version, .. } = begun else {
-        panic!("not begun: {begun:?}");
+    let started = catalog.apply(Change::BeginVersion { registry, load, now_ms: 0 });
+    let Decision::Version { id: version, .. } = started else {
+        panic!("failed to start a version: {started:?}");
     };
     let list =
         Source { list_date: dnc_clock::today(), file: "all.txt".into(), sha256: [0; 32], numbers: 0, changed: None };
@@ -36,16 +36,16 @@ pub fn activate(catalog: &mut Catalog) {
     assert!(matches!(activated, Decision::Done { .. }), "{activated:?}");
 }
 
-impl Fake {
-    /// Knows no catalog.
+impl FakeCluster {
+    /// Creates a cluster that is not bootstrapped.
     pub fn empty() -> Self {
         Self { state: Arc::default(), cache: CatalogCache::new() }
     }
 
-    /// Sixteen shards on three nodes, with the registries `federal` and `internal`.
-    pub fn founded() -> Self {
+    /// Creates a cluster with 16 shards on 3 nodes, and the registries `federal` and `internal`.
+    pub fn bootstrapped() -> Self {
         let fake = Self::empty();
-        fake.change(Change::Found(Founding {
+        fake.change(Change::Bootstrap(BootstrapConfig {
             cluster: 1,
             log_key: [1; 32],
             shards: SHARDS,
@@ -57,68 +57,68 @@ impl Fake {
                 incarnation: node,
                 addresses: NodeAddresses { service: format!("n{node}:1"), raft: format!("n{node}:2") },
                 zone: String::new(),
-                runs: Default::default(),
+                release: Default::default(),
             });
         }
         fake.change(Change::PlaceShards(ShardMap { replicas: vec![vec![1, 2, 3]; SHARDS as usize] }));
-        fake.registry("federal", RegistryKind::Federal);
-        fake.registry("internal", RegistryKind::Internal);
+        fake.create_registry("federal", RegistryKind::Federal);
+        fake.create_registry("internal", RegistryKind::Internal);
         fake
     }
 
-    /// The same at the newest feature level.
+    /// Like [`Self::bootstrapped`], at the newest feature level.
     pub fn upgraded() -> Self {
-        let fake = Self::founded();
-        let nodes: Vec<_> = fake.known().catalog.nodes.values().cloned().collect();
+        let fake = Self::bootstrapped();
+        let nodes: Vec<_> = fake.snapshot().catalog.nodes.values().cloned().collect();
         for Node { id: node, incarnation, addresses, zone, .. } in nodes {
-            fake.change(Change::Announce { node, incarnation, addresses, zone, runs: Release::ours() });
+            fake.change(Change::Announce { node, incarnation, addresses, zone, release: Release::current() });
         }
         (1..=LEVEL).for_each(|to| _ = fake.change(Change::RaiseLevel { to }));
-        assert_eq!(fake.known().catalog.level, LEVEL);
+        assert_eq!(fake.snapshot().catalog.level, LEVEL);
         fake
     }
 
-    /// Knows this catalog from now on.
-    pub fn begin_with(&self, catalog: Catalog) {
+    /// Replaces the whole catalog.
+    pub fn set_catalog(&self, catalog: Catalog) {
         self.state.lock().catalog = catalog;
         self.change(Change::Read);
     }
 
-    /// Makes a registry.
-    pub fn registry(&self, name: &str, kind: RegistryKind) {
+    /// Creates a registry with default settings.
+    pub fn create_registry(&self, name: &str, kind: RegistryKind) {
         self.change(Change::CreateRegistry(NewRegistry::named(name, kind)));
     }
 
-    /// Makes a tenant.
-    pub fn tenant(&self, name: &str) -> TenantId {
-        self.change(Change::CreateTenant { name: name.into(), terms: Terms::default() });
-        self.cache.get().view.tenant_named(name).expect("it was made").id
+    /// Creates a tenant with default settings.
+    pub fn create_tenant(&self, name: &str) -> TenantId {
+        self.change(Change::CreateTenant { name: name.into(), terms: ListTerms::default() });
+        self.cache.get().view.tenant_named(name).expect("the tenant was created").id
     }
 
-    /// Makes a live registry of this tenant's own.
-    pub fn own_registry(&self, name: &str, owner: TenantId) {
+    /// Creates an internal (opt-out) registry that belongs to `owner`.
+    pub fn create_owned_registry(&self, name: &str, owner: TenantId) {
         let registry = NewRegistry { owner: Some(owner), ..NewRegistry::named(name, RegistryKind::Internal) };
         self.change(Change::CreateRegistry(registry));
     }
 
-    /// Disables a registry, or gives it up.
-    pub fn close(&self, name: &str, retire: bool) {
-        let known = self.cache.get();
-        let found = known.catalog.registry_named(name).expect("a registry");
-        let (registry, edition) = (found.id, found.edition);
+    /// Disables a registry, or retires it if `retire` is set.
+    pub fn close_registry(&self, name: &str, retire: bool) {
+        let snapshot = self.cache.get();
+        let existing = snapshot.catalog.registry_named(name).expect("a registry");
+        let (registry, edition) = (existing.id, existing.edition);
         self.change(if retire {
             Change::RetireRegistry { registry }
         } else {
-            let settings = Settings { enabled: false, ..found.settings.clone() };
+            let settings = Settings { enabled: false, ..existing.settings.clone() };
             Change::UpdateRegistry { registry, edition, settings }
         });
     }
 
-    /// Changes the catalog.
+    /// Applies a change directly to the catalog, without injected faults.
     pub fn change(&self, change: Change) -> Decision {
         let mut state = self.state.lock();
         let decision = state.catalog.apply(change);
-        self.cache.offer(state.catalog.clone()).expect("one cluster");
+        self.cache.offer(state.catalog.clone()).expect("the cluster ID matches");
         decision
     }
 }

@@ -1,4 +1,4 @@
-//! What fails on demand.
+//! Fault injection for the fake cluster.
 
 use std::collections::VecDeque;
 
@@ -6,69 +6,71 @@ use dnc_core::catalog::Change;
 use dnc_core::command::ShardCommand;
 use dnc_core::ids::ShardId;
 
-use super::Fake;
+use super::FakeCluster;
 use crate::WriteError;
 
-/// How writes are answered.
+/// How the fake cluster handles writes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Written {
-    /// As a shard does.
+pub enum WriteMode {
+    /// Writes are applied as in a real shard.
     #[default]
-    Well,
-    /// Not at all: the outcome is unknown.
+    Normal,
+    /// Writes are not applied, and fail with an unknown outcome.
     Fail,
-    /// As a shard does, but nothing is staged.
-    NoStaging,
+    /// Only `Stage` commands fail.
+    RejectStaging,
 }
 
-/// How a proposal whose answer is lost goes.
+/// Which message is lost when a proposal times out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Lost {
-    /// It was not made.
-    Before,
-    /// It was made.
-    After,
+pub enum ProposalLoss {
+    /// The request is lost, so the change is not applied.
+    Request,
+    /// The change is applied, but the response is lost.
+    Response,
 }
 
-/// A proposal like the first is overtaken by the second.
-type Before = (fn(&Change) -> bool, Change);
+/// A predicate, and a change to apply just before the first proposal that matches it.
+type ConcurrentChange = (fn(&Change) -> bool, Change);
 
-/// All that fails; nothing, to begin with.
+/// The injected faults. By default there are none.
 #[derive(Default)]
 pub struct Faults {
-    /// Checks get no judgements.
-    pub no_judgements: bool,
+    /// Checks return no evaluations.
+    pub no_evaluations: bool,
     /// Barriers do not reach all shards.
     pub no_barriers: bool,
     /// Replicas do not become ready.
     pub not_ready: bool,
-    /// Shards do not answer questions.
+    /// All queries fail.
     no_queries: bool,
-    /// Questions after so many are not answered.
-    lost_queries: Option<usize>,
-    writes: Written,
-    /// So many writes are carried out, and their answers lost.
+    /// Queries fail once their total count exceeds this.
+    query_limit: Option<usize>,
+    write_mode: WriteMode,
+    /// How many of the next writes are applied but lose their response.
     lost_writes: usize,
-    /// How the next proposals are lost.
-    lost: VecDeque<Lost>,
-    /// Which other proposals are lost, and how.
-    lose: Option<fn(&Change) -> Option<Lost>>,
-    before: Option<Before>,
+    /// The losses for the next proposals, in order.
+    queued_losses: VecDeque<ProposalLoss>,
+    /// Selects the loss for a proposal when `queued_losses` is empty.
+    select_loss: Option<fn(&Change) -> Option<ProposalLoss>>,
+    concurrent: Option<ConcurrentChange>,
 }
 
 // === impl Faults ===
 
 impl Faults {
-    /// Whether a write is not carried out.
+    /// Fails if the write should not be applied.
     pub fn before_write(&self, shard: ShardId, command: &ShardCommand) -> Result<(), WriteError> {
-        match self.writes {
-            Written::Fail => Err(WriteError::Unknown(shard)),
-            Written::NoStaging if matches!(command, ShardCommand::Stage { .. }) => Err(WriteError::NoLeader(shard)),
-            Written::NoStaging | Written::Well => Ok(()),
+        match self.write_mode {
+            WriteMode::Fail => Err(WriteError::Unknown(shard)),
+            WriteMode::RejectStaging if matches!(command, ShardCommand::Stage { .. }) => {
+                Err(WriteError::NoLeader(shard))
+            }
+            WriteMode::RejectStaging | WriteMode::Normal => Ok(()),
         }
     }
 
-    /// Whether the answer to a write that was carried out is lost.
+    /// Fails if the response to an applied write should be lost.
     pub fn after_write(&mut self, shard: ShardId) -> Result<(), WriteError> {
         if self.lost_writes > 0 {
             self.lost_writes -= 1;
@@ -77,80 +79,80 @@ impl Faults {
         Ok(())
     }
 
-    /// Whether the question of this number, counted from 1, is not answered.
-    pub fn no_query(&self, count: usize) -> bool {
-        self.no_queries || self.lost_queries.is_some_and(|from| count > from)
+    /// Whether the query with this 1-based sequence number should fail.
+    pub fn fails_query(&self, count: usize) -> bool {
+        self.no_queries || self.query_limit.is_some_and(|limit| count > limit)
     }
 
-    /// Whether this proposal is lost, and what overtakes it.
-    pub fn of_proposal(&mut self, change: &Change) -> (Option<Lost>, Option<Change>) {
-        let next = self.lost.pop_front();
-        let lost = next.or_else(|| self.lose.and_then(|lose| lose(change)));
-        let overtaken = self.before.take_if(|(which, _)| which(change));
-        (lost, overtaken.map(|(_, other)| other))
+    /// Returns the loss to simulate for a proposal, and any change to apply before it.
+    pub fn for_proposal(&mut self, change: &Change) -> (Option<ProposalLoss>, Option<Change>) {
+        let next = self.queued_losses.pop_front();
+        let loss = next.or_else(|| self.select_loss.and_then(|select_loss| select_loss(change)));
+        let concurrent = self.concurrent.take_if(|(predicate, _)| predicate(change));
+        (loss, concurrent.map(|(_, other)| other))
     }
 }
 
-// === impl Fake ===
+// === impl FakeCluster ===
 
-impl Fake {
-    /// Gives no judgements any more.
-    pub fn lose_judgements(&self) {
-        self.state.lock().faults.no_judgements = true;
+impl FakeCluster {
+    /// Makes all later checks return no evaluations.
+    pub fn lose_evaluations(&self) {
+        self.state.lock().faults.no_evaluations = true;
     }
 
-    /// Answers writes like this from now on.
-    pub fn answer_writes(&self, how: Written) {
-        self.state.lock().faults.writes = how;
+    /// Sets how later writes are handled.
+    pub fn set_write_mode(&self, mode: WriteMode) {
+        self.state.lock().faults.write_mode = mode;
     }
 
-    /// Does the next writes and loses their answers.
+    /// Applies the next `count` writes, but loses their responses.
     pub fn lose_writes(&self, count: usize) {
         self.state.lock().faults.lost_writes = count;
     }
 
-    /// Answers this many more questions, and none after them.
+    /// Serves `count` more queries, and fails all later ones.
     pub fn lose_queries_after(&self, count: usize) {
         let mut state = self.state.lock();
-        state.faults.lost_queries = Some(state.seen.queries + count);
+        state.faults.query_limit = Some(state.requests.queries + count);
     }
 
-    /// No shard answers questions from now on.
+    /// Fails all later queries.
     pub fn lose_queries(&self) {
         self.state.lock().faults.no_queries = true;
     }
 
-    /// Loses the next proposals before they are made.
-    pub fn lose_meta(&self, count: usize) {
-        self.state.lock().faults.lost.extend(vec![Lost::Before; count]);
+    /// Loses the next `count` proposals before they are applied.
+    pub fn lose_next_proposals(&self, count: usize) {
+        self.state.lock().faults.queued_losses.extend(vec![ProposalLoss::Request; count]);
     }
 
-    /// Loses the next proposal like this.
-    pub fn lose_next(&self, how: Lost) {
-        self.state.lock().faults.lost.push_back(how);
+    /// Queues a loss for the next proposal.
+    pub fn queue_proposal_loss(&self, loss: ProposalLoss) {
+        self.state.lock().faults.queued_losses.push_back(loss);
     }
 
-    /// Loses those proposals that `which` says.
-    pub fn lose_proposals(&self, which: fn(&Change) -> Option<Lost>) {
-        self.state.lock().faults.lose = Some(which);
+    /// Loses the proposals for which `select` returns `Some`.
+    pub fn lose_proposals(&self, select: fn(&Change) -> Option<ProposalLoss>) {
+        self.state.lock().faults.select_loss = Some(select);
     }
 
-    /// Another change is made just before the next one like this.
-    pub fn change_before(&self, which: fn(&Change) -> bool, other: Change) {
-        self.state.lock().faults.before = Some((which, other));
+    /// Applies `other` just before the next proposal that matches `predicate`, to simulate a concurrent update.
+    pub fn change_before(&self, predicate: fn(&Change) -> bool, other: Change) {
+        self.state.lock().faults.concurrent = Some((predicate, other));
     }
 
-    /// No barrier reaches all shards from now on.
+    /// Fails all later barriers.
     pub fn lose_barriers(&self) {
         self.state.lock().faults.no_barriers = true;
     }
 
-    /// Barriers reach all shards again.
-    pub fn find_barriers(&self) {
+    /// Makes barriers succeed again.
+    pub fn restore_barriers(&self) {
         self.state.lock().faults.no_barriers = false;
     }
 
-    /// No replica becomes ready from now on.
+    /// Makes replicas report every list version as not ready.
     pub fn never_ready(&self) {
         self.state.lock().faults.not_ready = true;
     }

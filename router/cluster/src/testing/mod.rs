@@ -1,13 +1,14 @@
-//! A cluster that answers, refuses and fails on demand: one catalog, shards as plain maps, no network.
+//! An in-memory cluster for tests that responds, rejects and fails on demand. It has one catalog, shards as plain maps,
+//! and no network.
 //!
-//! Here is the [`Fake`], and how it answers as a [`Cluster`]. A test makes one by what is in `catalog`,
-//! says by `responses` how it answers and by `faults` what fails, and looks by `seen` at what came of it.
+//! This module implements [`Cluster`] for [`FakeCluster`]. The constructors are in `catalog`, stubbed responses in
+//! `responses`, fault injection in `faults`, and accessors for assertions in `inspect`.
 
 mod catalog;
 mod faults;
-mod live;
+mod inspect;
+mod opt_outs;
 mod responses;
-mod seen;
 mod shards;
 mod voters;
 
@@ -19,32 +20,32 @@ use dnc_core::command::{ShardCommand, ShardReply};
 use dnc_core::feed::{FeedEntry, Topic};
 use dnc_core::ids::{NodeId, RegistryId, ShardId, VersionId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::query::{ShardAnswer, ShardQuery};
+use dnc_core::query::{QueryResponse, ShardQuery};
 use dnc_core::verdict::CallScope;
 use dnc_meta_client::{CatalogCache, CatalogSnapshot, ProposeError, VoterChange};
 use dnc_proto::internal::{ShardVersion, VotersResponse};
-use dnc_read::route::{CheckResults, Judgements};
+use dnc_read::route::{CheckResults, Evaluations};
 pub use dnc_read::samples::{clear, listed, number};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 pub use self::catalog::activate;
 use self::faults::Faults;
-pub use self::faults::{Lost, Written};
+pub use self::faults::{ProposalLoss, WriteMode};
+use self::inspect::RequestLog;
 use self::responses::Responses;
-pub use self::responses::clocks_of_nodes;
-use self::seen::Seen;
+pub use self::responses::nodes_with_clocks;
 use self::shards::Shards;
 use self::voters::Voters;
 use crate::cluster::{Cluster, SharedCluster};
-use crate::{BarrierError, NodeReplicas, NodeVersionStatus, NodeWarmed, QueryError, WriteError};
+use crate::{BarrierError, NodeReplicas, NodeVersionStatus, NodeWarmResult, QueryError, WriteError};
 
-/// Shards of the fake.
+/// The number of shards in a [`FakeCluster`].
 pub const SHARDS: u32 = 16;
 
-/// A cluster in one map. Clones share it.
+/// An in-memory cluster. Clones share its state.
 #[derive(Clone)]
-pub struct Fake {
+pub struct FakeCluster {
     state: Arc<Mutex<State>>,
     cache: CatalogCache,
 }
@@ -55,53 +56,53 @@ struct State {
     shards: Shards,
     responses: Responses,
     faults: Faults,
-    seen: Seen,
+    requests: RequestLog,
     voters: Voters,
 }
 
-impl Fake {
-    /// The same cluster, as those take it who ask one.
+impl FakeCluster {
+    /// Returns a handle to this cluster for the code under test.
     pub fn shared(&self) -> SharedCluster {
         self.clone().into()
     }
 
-    /// Adds to the feed of a shard's opt-outs.
+    /// Appends an entry to a shard's opt-out feed.
     pub fn publish(&self, shard: ShardId, entry: FeedEntry) {
         self.state.lock().shards.publish(shard, Topic::OptOuts, entry);
     }
 
-    /// That feed keeps nothing of what it has now.
+    /// Discards all current entries of a shard's opt-out feed.
     pub fn trim_feed(&self, shard: ShardId) {
         let mut state = self.state.lock();
         let feed = state.shards.feed(shard, Topic::OptOuts);
         feed.begin = feed.end;
     }
 
-    /// The catalog as it is now.
-    pub fn known(&self) -> Arc<CatalogSnapshot> {
+    /// The current catalog.
+    pub fn snapshot(&self) -> Arc<CatalogSnapshot> {
         self.cache.get()
     }
 }
 
 #[tonic::async_trait]
-impl Cluster for Fake {
+impl Cluster for FakeCluster {
     async fn check(
         &self,
         numbers: &[PhoneNumber],
-        _asker: &CallScope,
+        _scope: &CallScope,
         _request_id: &str,
         deadline: Instant,
     ) -> CheckResults {
         let view = Arc::clone(&self.cache.get().view);
         let mut state = self.state.lock();
-        state.seen.asked.push(numbers.to_vec());
-        state.seen.last_time = Some(deadline.saturating_duration_since(Instant::now()));
-        let judgements = if state.faults.no_judgements {
-            Judgements::default()
+        state.requests.checks.push(numbers.to_vec());
+        state.requests.last_timeout = Some(deadline.saturating_duration_since(Instant::now()));
+        let evaluations = if state.faults.no_evaluations {
+            Evaluations::default()
         } else {
-            numbers.iter().map(|number| state.responses.judgement(*number)).collect()
+            numbers.iter().map(|number| state.responses.evaluation(*number)).collect()
         };
-        CheckResults { view, judgements }
+        CheckResults { view, evaluations }
     }
 
     async fn write(
@@ -112,26 +113,26 @@ impl Cluster for Fake {
     ) -> Result<ShardReply, WriteError> {
         let mut state = self.state.lock();
         state.faults.before_write(shard, command)?;
-        state.seen.written.push((shard, command.clone()));
+        state.requests.written.push((shard, command.clone()));
         let reply = state.shards.apply(shard, command);
         state.faults.after_write(shard)?;
         Ok(reply)
     }
 
-    async fn query(&self, shard: ShardId, query: &ShardQuery, _deadline: Instant) -> Result<ShardAnswer, QueryError> {
+    async fn query(&self, shard: ShardId, query: &ShardQuery, _deadline: Instant) -> Result<QueryResponse, QueryError> {
         if matches!(query, ShardQuery::Feed { wait_ms: 1.., .. }) {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         let mut state = self.state.lock();
-        state.seen.queries += 1;
-        if state.faults.no_query(state.seen.queries) {
-            return Err(QueryError::NoAnswer(shard));
+        state.requests.queries += 1;
+        if state.faults.fails_query(state.requests.queries) {
+            return Err(QueryError::NoResponse(shard));
         }
-        let mut answer = state.shards.answer(shard, query).ok_or(QueryError::NoAnswer(shard))?;
-        if let ShardAnswer::Live(counts) = &mut answer {
-            counts.extend(state.responses.live.iter().copied());
+        let mut response = state.shards.query(shard, query).ok_or(QueryError::NoResponse(shard))?;
+        if let QueryResponse::Live(counts) = &mut response {
+            counts.extend(state.responses.opt_out_counts.iter().copied());
         }
-        Ok(answer)
+        Ok(response)
     }
 
     async fn version_status(
@@ -156,8 +157,8 @@ impl Cluster for Fake {
         self.state.lock().responses.replicas.clone()
     }
 
-    async fn warm(&self, _shards: Vec<u32>, _deadline: Instant) -> Vec<NodeWarmed> {
-        self.state.lock().responses.warmed.clone()
+    async fn warm(&self, _shards: Vec<u32>, _deadline: Instant) -> Vec<NodeWarmResult> {
+        self.state.lock().responses.warm_results.clone()
     }
 
     async fn barrier(&self, revision: u64, _deadline: Instant) -> Result<(), BarrierError> {
@@ -165,19 +166,19 @@ impl Cluster for Fake {
         if state.faults.no_barriers {
             return Err(BarrierError(vec![ShardId(0)]));
         }
-        state.seen.barriers.push(revision);
+        state.requests.barriers.push(revision);
         Ok(())
     }
 
-    async fn propose(&self, change: &Change, limit: Duration) -> Result<Decision, ProposeError> {
-        let (lost, overtaken) = self.state.lock().faults.of_proposal(change);
-        if let Some(other) = overtaken {
+    async fn propose(&self, change: &Change, timeout: Duration) -> Result<Decision, ProposeError> {
+        let (loss, concurrent) = self.state.lock().faults.for_proposal(change);
+        if let Some(other) = concurrent {
             self.change(other);
         }
-        let timed_out = || ProposeError::TimedOut { limit, last: "lost".into() };
-        match lost {
-            Some(Lost::Before) => Err(timed_out()),
-            Some(Lost::After) => {
+        let timed_out = || ProposeError::TimedOut { limit: timeout, last_error: "lost".into() };
+        match loss {
+            Some(ProposalLoss::Request) => Err(timed_out()),
+            Some(ProposalLoss::Response) => {
                 self.change(change.clone());
                 Err(timed_out())
             }
@@ -186,11 +187,16 @@ impl Cluster for Fake {
     }
 
     async fn voters(&self) -> Result<VotersResponse, String> {
-        Ok(self.state.lock().voters.told())
+        Ok(self.state.lock().voters.to_proto())
     }
 
-    async fn change_voter(&self, voter: u64, change: VoterChange, _limit: Duration) -> Result<Decision, ProposeError> {
-        let revision = self.known().catalog.revision;
+    async fn change_voter(
+        &self,
+        voter: u64,
+        change: VoterChange,
+        _timeout: Duration,
+    ) -> Result<Decision, ProposeError> {
+        let revision = self.snapshot().catalog.revision;
         Ok(self.state.lock().voters.change(voter, change, revision))
     }
 

@@ -1,36 +1,36 @@
-//! What the fake answers because it was told so: judgements of numbers, and what nodes say of themselves.
+//! The fake cluster's stubbed responses: evaluations of numbers, and node status.
 
 use std::collections::HashMap;
 
 use dnc_core::ids::{RegistryId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::verdict::Judgement;
+use dnc_core::verdict::Evaluation;
 use dnc_proto::internal::ReplicasResponse;
 
-use super::Fake;
-use crate::{NodeReplicas, NodeWarmed};
+use super::FakeCluster;
+use crate::{NodeReplicas, NodeWarmResult};
 
-/// All that it was told.
+/// The responses that a test has configured.
 #[derive(Default)]
 pub struct Responses {
-    judgements: HashMap<PhoneNumber, Judgement>,
-    /// Live suppressions of every shard, beside those that it has.
-    pub live: Vec<(RegistryId, TenantId, u64)>,
-    /// What nodes say of their replicas.
+    evaluations: HashMap<PhoneNumber, Evaluation>,
+    /// Opt-out counts that every shard reports in addition to its real ones.
+    pub opt_out_counts: Vec<(RegistryId, TenantId, u64)>,
+    /// The response to a replica status request.
     pub replicas: Vec<NodeReplicas>,
-    /// What nodes say when they are warmed.
-    pub warmed: Vec<NodeWarmed>,
+    /// The response to a warm request.
+    pub warm_results: Vec<NodeWarmResult>,
 }
 
-/// What nodes 1, 2, ... say of the time; of one that says nothing, none.
-pub fn clocks_of_nodes<const N: usize>(clocks: [Option<u64>; N]) -> Vec<NodeReplicas> {
-    let answer = |node, now_ms| ReplicasResponse { node, now_ms, ..ReplicasResponse::default() };
+/// Builds status responses in which nodes 1, 2, ... report these times. `None` is a node that does not respond.
+pub fn nodes_with_clocks<const N: usize>(clocks: [Option<u64>; N]) -> Vec<NodeReplicas> {
+    let response = |node, now_ms| ReplicasResponse { node, now_ms, ..ReplicasResponse::default() };
     (1..)
         .zip(clocks)
         .map(|(node, clock)| NodeReplicas {
             node,
             round_trip: None,
-            result: clock.map(|now_ms| answer(node, now_ms)).ok_or_else(|| "no answer in time".into()),
+            result: clock.map(|now_ms| response(node, now_ms)).ok_or_else(|| "no answer in time".into()),
         })
         .collect()
 }
@@ -38,32 +38,32 @@ pub fn clocks_of_nodes<const N: usize>(clocks: [Option<u64>; N]) -> Vec<NodeRepl
 // === impl Responses ===
 
 impl Responses {
-    /// How a number is judged; without a word, not at all.
-    pub fn judgement(&self, number: PhoneNumber) -> Judgement {
-        self.judgements.get(&number).cloned().unwrap_or_else(Judgement::unavailable)
+    /// The stubbed evaluation of a number; unavailable by default.
+    pub fn evaluation(&self, number: PhoneNumber) -> Evaluation {
+        self.evaluations.get(&number).cloned().unwrap_or_else(Evaluation::unavailable)
     }
 }
 
-// === impl Fake ===
+// === impl FakeCluster ===
 
-impl Fake {
-    /// Judges a number like this.
-    pub fn judge(&self, number: PhoneNumber, judgement: Judgement) {
-        self.state.lock().responses.judgements.insert(number, judgement);
+impl FakeCluster {
+    /// Sets the result that checks of `number` return.
+    pub fn set_evaluation(&self, number: PhoneNumber, evaluation: Evaluation) {
+        self.state.lock().responses.evaluations.insert(number, evaluation);
     }
 
-    /// Every shard has so many live suppressions of a tenant in a registry.
-    pub fn live(&self, registry: RegistryId, tenant: TenantId, count: u64) {
-        self.state.lock().responses.live.push((registry, tenant, count));
+    /// Makes every shard report `count` additional opt-outs for this registry and tenant.
+    pub fn add_opt_out_count(&self, registry: RegistryId, tenant: TenantId, count: u64) {
+        self.state.lock().responses.opt_out_counts.push((registry, tenant, count));
     }
 
-    /// Nodes say this of their replicas.
-    pub fn stand(&self, replicas: Vec<NodeReplicas>) {
+    /// Sets the replica status that the nodes report.
+    pub fn set_replicas(&self, replicas: Vec<NodeReplicas>) {
         self.state.lock().responses.replicas = replicas;
     }
 
-    /// Nodes say this when they are warmed.
-    pub fn warms(&self, warmed: Vec<NodeWarmed>) {
-        self.state.lock().responses.warmed = warmed;
+    /// Sets the nodes' responses to a warm request.
+    pub fn set_warm_results(&self, warm_results: Vec<NodeWarmResult>) {
+        self.state.lock().responses.warm_results = warm_results;
     }
 }

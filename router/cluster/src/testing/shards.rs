@@ -1,55 +1,55 @@
-//! The shards of the fake, as plain maps: what they hold, and how they carry out commands.
+//! The fake cluster's shards: their state as plain maps, and their commands and queries.
 
 use std::collections::{BTreeMap, HashMap};
 
 use dnc_core::block::{Block, BlockBuilder, BlockId};
 use dnc_core::cell::{Cell, CellName};
-use dnc_core::command::{Changed, Edit, Run, Seal, ShardCommand, ShardRefusal, ShardReply};
+use dnc_core::command::{BlockEdit, BlockRun, DiffCounts, SealSummary, ShardCommand, ShardRejection, ShardReply};
 use dnc_core::counts::Counts;
 use dnc_core::feed::{FeedEntry, FeedPage, Topic};
 use dnc_core::ids::{Position, RequestId, ShardId, TenantId, VersionId};
 use dnc_core::journal::{JournalEntry, JournalPage};
 use dnc_core::number::PhoneNumber;
-use dnc_core::past::{NumberPast, PastPage, PastQuery};
-use dnc_core::query::{ShardAnswer, ShardQuery};
+use dnc_core::past::{NumberHistory, PastPage, PastQuery};
+use dnc_core::query::{QueryResponse, ShardQuery};
 use jiff::civil::Date;
 
 use super::SHARDS;
-use super::live::Live;
+use super::opt_outs::OptOutStore;
 
-/// All shards.
+/// The state of all shards.
 #[derive(Default)]
 pub struct Shards {
-    live: Live,
+    opt_outs: OptOutStore,
     /// The blocks of each version in each shard; versions share none.
     pub versions: HashMap<(ShardId, VersionId), BTreeMap<BlockId, Block>>,
     /// The versions that were dropped.
     pub dropped: Vec<(ShardId, VersionId)>,
-    /// What requests were said to be about.
+    /// The content hash that each request ID was claimed with.
     claims: HashMap<RequestId, u128>,
-    /// What was counted, by request.
-    pub counted: HashMap<RequestId, (TenantId, Date, Counts)>,
-    /// Batches of routers, and how many were ever taken.
+    /// Report counters, by request ID.
+    pub report_counts: HashMap<RequestId, (TenantId, Date, Counts)>,
+    /// Each shard's audit batches. `batches` counts all that were ever accepted.
     journals: HashMap<ShardId, Vec<(Position, JournalEntry)>>,
     batches: u64,
     cells: HashMap<CellName, Cell>,
-    /// Each whole, as one page.
+    /// Each feed is stored as a single page.
     feeds: Vec<((ShardId, Topic), FeedPage)>,
 }
 
 // === impl Shards ===
 
 impl Shards {
-    /// Does a command.
+    /// Applies a command. Panics if the fake does not support it.
     pub fn apply(&mut self, shard: ShardId, command: &ShardCommand) -> ShardReply {
-        if let Some(reply) = self.live.apply(shard, command) {
+        if let Some(reply) = self.opt_outs.apply(shard, command) {
             return reply;
         }
         match command {
             ShardCommand::Stage { version, ancestry, run, .. } => self.stage(shard, *version, ancestry, run),
             ShardCommand::Amend { version, ancestry, edits, .. } => self.amend(shard, *version, ancestry, edits),
             ShardCommand::Seal { version, ancestry, .. } => {
-                self.begun(shard, *version, ancestry);
+                self.blocks_mut(shard, *version, ancestry);
                 ShardReply::Sealed(self.seal(shard, *version))
             }
             ShardCommand::Prune { keep, from, limit, .. } => self.prune(shard, keep, *from, *limit as usize),
@@ -61,21 +61,21 @@ impl Shards {
             ShardCommand::Barrier { .. } => ShardReply::Done,
             ShardCommand::Sweep { .. } => ShardReply::Swept { ended: 0, more: false },
             ShardCommand::Count { request, tenant, day, counts } => {
-                self.counted.insert(*request, (*tenant, *day, (**counts).clone()));
+                self.report_counts.insert(*request, (*tenant, *day, (**counts).clone()));
                 ShardReply::Done
             }
             ShardCommand::Claim { request, content } => match self.claims.insert(*request, *content) {
-                Some(known) if known != *content => {
-                    self.claims.insert(*request, known);
-                    ShardReply::Refused(ShardRefusal::RequestReused)
+                Some(existing) if existing != *content => {
+                    self.claims.insert(*request, existing);
+                    ShardReply::Refused(ShardRejection::RequestReused)
                 }
-                known => ShardReply::Claimed { first: known.is_none() },
+                existing => ShardReply::Claimed { first: existing.is_none() },
             },
             ShardCommand::Unclaim { request } => {
                 self.claims.remove(request);
                 ShardReply::Done
             }
-            ShardCommand::Record { room: 0, .. } => ShardReply::Refused(ShardRefusal::JournalFull),
+            ShardCommand::Record { capacity: 0, .. } => ShardReply::Refused(ShardRejection::JournalFull),
             ShardCommand::Record { batch, .. } => {
                 self.batches += 1;
                 let entry = (Position { term: 1, index: self.batches }, JournalEntry::Batch(batch.clone()));
@@ -83,108 +83,112 @@ impl Shards {
                 ShardReply::Done
             }
             ShardCommand::Trim { through } => {
-                self.journals.entry(shard).or_default().retain(|(at, _)| at > through);
+                self.journals.entry(shard).or_default().retain(|(position, _)| position > through);
                 ShardReply::Done
             }
-            ShardCommand::SetCell(name, cell) if cell.follows(self.cells.entry(*name).or_default()) => {
+            ShardCommand::SetCell(name, cell) if cell.can_replace(self.cells.entry(*name).or_default()) => {
                 self.cells.insert(*name, cell.clone());
                 ShardReply::Done
             }
-            ShardCommand::SetCell(..) => ShardReply::Refused(ShardRefusal::Overtaken),
+            ShardCommand::SetCell(..) => ShardReply::Refused(ShardRejection::ConcurrentChange),
             ShardCommand::Publish(entry) => {
                 self.publish(shard, Topic::Violations, entry.clone());
                 ShardReply::Done
             }
-            other => panic!("no shard of this cluster knows {other:?}"),
+            other => panic!("the fake cluster does not support {other:?}"),
         }
     }
 
-    /// Answers a question; none that no shard knows.
-    pub fn answer(&self, shard: ShardId, query: &ShardQuery) -> Option<ShardAnswer> {
+    /// Runs a query. Returns `None` if the fake does not support it.
+    pub fn query(&self, shard: ShardId, query: &ShardQuery) -> Option<QueryResponse> {
         match query {
-            ShardQuery::Live => Some(ShardAnswer::Live(self.live.counts(shard))),
+            ShardQuery::Live => Some(QueryResponse::Live(self.opt_outs.counts(shard))),
             ShardQuery::Counts { tenant, first, last } => {
-                let here = |day: Date| crate::counting::shard_of(day, SHARDS) == shard;
-                let asked = |(whose, day, _): &&(TenantId, Date, Counts)| {
-                    tenant.is_none_or(|only| only == *whose) && (*first..=*last).contains(day) && here(*day)
+                let is_on_shard = |day: Date| crate::counting::shard_of(day, SHARDS) == shard;
+                let is_requested = |(owner, day, _): &&(TenantId, Date, Counts)| {
+                    tenant.is_none_or(|only| only == *owner) && (*first..=*last).contains(day) && is_on_shard(*day)
                 };
-                Some(ShardAnswer::Counts(self.counted.values().filter(asked).cloned().collect()))
+                Some(QueryResponse::Counts(self.report_counts.values().filter(is_requested).cloned().collect()))
             }
             ShardQuery::Journal => {
                 let entries = self.journals.get(&shard).cloned().unwrap_or_default();
-                Some(ShardAnswer::Journal(JournalPage { entries, more: false }))
+                Some(QueryResponse::Journal(JournalPage { entries, more: false }))
             }
-            ShardQuery::Cell(name) => Some(ShardAnswer::Cell(self.cells.get(name).cloned().unwrap_or_default())),
+            ShardQuery::Cell(name) => Some(QueryResponse::Cell(self.cells.get(name).cloned().unwrap_or_default())),
             ShardQuery::Feed { topic, after, .. } => {
-                let feed = self.feeds.iter().find(|(of, _)| *of == (shard, *topic));
+                let feed = self.feeds.iter().find(|(key, _)| *key == (shard, *topic));
                 let mut page = feed.map(|(_, page)| page.clone()).unwrap_or_default();
                 page.entries.retain(|(end, _)| after.is_some_and(|after| *end > after.max(page.begin)));
-                Some(ShardAnswer::Feed(page))
+                Some(QueryResponse::Feed(page))
             }
             ShardQuery::NumberEvents { tenant, number, through } => {
-                let (_, feed) = self.feeds.iter().find(|(of, _)| *of == (shard, Topic::OptOuts))?;
+                let (_, feed) = self.feeds.iter().find(|(key, _)| *key == (shard, Topic::OptOuts))?;
                 let entries = feed.entries.iter().filter(|(end, _)| end <= through);
-                let entries = entries.flat_map(|(end, entry)| entry.of_number(*end, *tenant, *number)).collect();
-                Some(ShardAnswer::Feed(FeedPage { entries, ..FeedPage::default() }))
+                let entries =
+                    entries.flat_map(|(end, entry)| entry.events_for_number(*end, *tenant, *number)).collect();
+                Some(QueryResponse::Feed(FeedPage { entries, ..FeedPage::default() }))
             }
             ShardQuery::Past(PastQuery { tenant, numbers, versions }) => {
                 let blocks = |version: VersionId| self.versions.get(&(shard, version));
-                let past = |number: &PhoneNumber| {
-                    let lists = |version: &VersionId| {
+                let history = |number: &PhoneNumber| {
+                    let lists_number = |version: &VersionId| {
                         blocks(*version)
                             .and_then(|all| all.get(&number.block()))
-                            .is_some_and(|it| it.contains(number.line()))
+                            .is_some_and(|block| block.contains(number.line()))
                     };
-                    let listed = versions.iter().map(|(_, version)| *version).filter(lists).collect();
-                    NumberPast { listed, ..self.live.past(*tenant, *number) }
+                    let listed = versions.iter().map(|(_, version)| *version).filter(lists_number).collect();
+                    NumberHistory { listed, ..self.opt_outs.history(*tenant, *number) }
                 };
-                Some(ShardAnswer::Past(PastPage { numbers: numbers.iter().map(past).collect(), ..PastPage::default() }))
+                Some(QueryResponse::Past(PastPage {
+                    numbers: numbers.iter().map(history).collect(),
+                    ..PastPage::default()
+                }))
             }
-            other => self.live.answer(shard, other),
+            other => self.opt_outs.query(shard, other),
         }
     }
 
-    /// A feed.
+    /// Returns a feed, and creates it if needed.
     pub fn feed(&mut self, shard: ShardId, topic: Topic) -> &mut FeedPage {
-        let at = self.feeds.iter().position(|(of, _)| *of == (shard, topic)).unwrap_or_else(|| {
+        let index = self.feeds.iter().position(|(key, _)| *key == (shard, topic)).unwrap_or_else(|| {
             self.feeds.push(((shard, topic), FeedPage::default()));
             self.feeds.len() - 1
         });
-        &mut self.feeds[at].1
+        &mut self.feeds[index].1
     }
 
-    /// Adds to one.
+    /// Appends an entry to a feed.
     pub fn publish(&mut self, shard: ShardId, topic: Topic, entry: FeedEntry) {
         let feed = self.feed(shard, topic);
-        feed.end += entry.events();
+        feed.end += entry.event_count();
         feed.entries.push((feed.end, entry));
     }
 
-    fn stage(&mut self, shard: ShardId, version: VersionId, ancestry: &[VersionId], run: &Run) -> ShardReply {
+    fn stage(&mut self, shard: ShardId, version: VersionId, ancestry: &[VersionId], run: &BlockRun) -> ShardReply {
         let parent =
             ancestry.first().and_then(|parent| self.versions.get(&(shard, *parent))).cloned().unwrap_or_default();
-        let inside = |id: &BlockId| run.first <= *id && *id <= run.last;
-        let foreign = |(id, _): &(BlockId, Block)| !inside(id) || id.shard(SHARDS) != shard.0;
-        if run.blocks.iter().any(foreign) {
-            return ShardReply::Refused(ShardRefusal::BadRun);
+        let in_range = |id: &BlockId| run.first <= *id && *id <= run.last;
+        let is_misplaced = |(id, _): &(BlockId, Block)| !in_range(id) || id.shard(SHARDS) != shard.0;
+        if run.blocks.iter().any(is_misplaced) {
+            return ShardReply::Refused(ShardRejection::BadRun);
         }
-        let staged = self.begun(shard, version, ancestry);
-        staged.retain(|id, _| !inside(id));
+        let staged = self.blocks_mut(shard, version, ancestry);
+        staged.retain(|id, _| !in_range(id));
         staged.extend(run.blocks.iter().cloned());
         let mut ids: Vec<BlockId> = run.blocks.iter().map(|(id, _)| *id).collect();
-        ids.extend(parent.keys().copied().filter(inside));
+        ids.extend(parent.keys().copied().filter(in_range));
         ids.sort_unstable();
         ids.dedup();
-        ShardReply::Staged(changed(staged, &parent, &ids))
+        ShardReply::Staged(diff_blocks(staged, &parent, &ids))
     }
 
-    fn amend(&mut self, shard: ShardId, version: VersionId, ancestry: &[VersionId], edits: &[Edit]) -> ShardReply {
+    fn amend(&mut self, shard: ShardId, version: VersionId, ancestry: &[VersionId], edits: &[BlockEdit]) -> ShardReply {
         let parent = ancestry.first().and_then(|parent| self.versions.get(&(shard, *parent))).cloned();
         let (Some(parent), false) = (parent, edits.iter().any(|edit| edit.block.shard(SHARDS) != shard.0)) else {
-            return ShardReply::Refused(ShardRefusal::BadRun);
+            return ShardReply::Refused(ShardRejection::BadRun);
         };
-        let staged = self.begun(shard, version, ancestry);
-        for Edit { block, add, drop } in edits {
+        let staged = self.blocks_mut(shard, version, ancestry);
+        for BlockEdit { block, add, drop } in edits {
             let before = parent.get(block).cloned().unwrap_or_default();
             let mut after = BlockBuilder::new();
             for line in before.iter().filter(|line| !drop.contains(*line)).chain(add.iter()) {
@@ -195,50 +199,56 @@ impl Shards {
                 after => staged.insert(*block, after),
             };
         }
-        ShardReply::Amended(edits.iter().map(|edit| changed(staged, &parent, &[edit.block])).collect())
+        ShardReply::Amended(edits.iter().map(|edit| diff_blocks(staged, &parent, &[edit.block])).collect())
     }
 
-    /// A version's content, which is its parent's before anything is staged.
-    fn begun(&mut self, shard: ShardId, version: VersionId, ancestry: &[VersionId]) -> &mut BTreeMap<BlockId, Block> {
+    /// Returns a version's blocks. A new version starts as a copy of its parent.
+    fn blocks_mut(
+        &mut self,
+        shard: ShardId,
+        version: VersionId,
+        ancestry: &[VersionId],
+    ) -> &mut BTreeMap<BlockId, Block> {
         let parent = ancestry.first().and_then(|parent| self.versions.get(&(shard, *parent))).cloned();
         self.versions.entry((shard, version)).or_insert_with(|| parent.unwrap_or_default())
     }
 
-    /// Versions share no blocks here, so none that is not kept stays. The newest may have been begun since.
+    /// Versions share no blocks here, so every version that is not in `keep` is deleted, except for newer ones, which
+    /// may have been started since.
     fn prune(&mut self, shard: ShardId, keep: &[VersionId], from: BlockId, limit: usize) -> ShardReply {
         let newest = keep.iter().max().copied();
-        let gone = |version: &VersionId| Some(*version) < newest && !keep.contains(version);
+        let is_obsolete = |version: &VersionId| Some(*version) < newest && !keep.contains(version);
         let mut ids: Vec<BlockId> = self
             .versions
             .iter()
-            .filter(|((of, _), _)| *of == shard)
+            .filter(|((owner, _), _)| *owner == shard)
             .flat_map(|(_, blocks)| blocks.keys().copied())
             .filter(|id| *id >= from)
             .collect();
         ids.sort_unstable();
         ids.dedup();
         let next = ids.get(limit).copied();
-        let page = |id: &BlockId| *id >= from && next.is_none_or(|next| *id < next);
+        let in_page = |id: &BlockId| *id >= from && next.is_none_or(|next| *id < next);
         let mut deleted = 0;
-        for ((of, version), blocks) in &mut self.versions {
-            if *of == shard && gone(version) {
+        for ((owner, version), blocks) in &mut self.versions {
+            if *owner == shard && is_obsolete(version) {
                 let before = blocks.len();
-                blocks.retain(|id, _| !page(id));
+                blocks.retain(|id, _| !in_page(id));
                 deleted += (before - blocks.len()) as u64;
             }
         }
         let holding = self
             .versions
             .iter()
-            .filter(|((of, _), blocks)| *of == shard && blocks.keys().any(page))
+            .filter(|((owner, _), blocks)| *owner == shard && blocks.keys().any(in_page))
             .map(|((_, version), _)| *version)
             .collect();
         ShardReply::Pruned { deleted, next, holding }
     }
 
-    /// What a shard holds of a version.
-    pub fn seal(&self, shard: ShardId, version: VersionId) -> Seal {
-        let mut seal = Seal { checksum: 0, numbers: 0 };
+    /// Computes the checksum and number count of a version in one shard.
+    pub fn seal(&self, shard: ShardId, version: VersionId) -> SealSummary {
+        let mut seal = SealSummary { checksum: 0, numbers: 0 };
         for (id, block) in self.versions.get(&(shard, version)).into_iter().flatten() {
             seal.checksum = seal.checksum.wrapping_add(block.checksum(*id));
             seal.numbers += block.len() as u64;
@@ -247,13 +257,14 @@ impl Shards {
     }
 }
 
-/// What changed in these blocks.
-fn changed(now: &BTreeMap<BlockId, Block>, before: &BTreeMap<BlockId, Block>, ids: &[BlockId]) -> Changed {
-    let none = Block::default();
-    let mut changed = Changed::default();
+/// Counts the added, dropped and unchanged numbers in the blocks `ids`.
+fn diff_blocks(after: &BTreeMap<BlockId, Block>, before: &BTreeMap<BlockId, Block>, ids: &[BlockId]) -> DiffCounts {
+    let empty = Block::default();
+    let mut changed = DiffCounts::default();
     for id in ids {
-        let diff = now.get(id).unwrap_or(&none).diff(before.get(id).unwrap_or(&none));
-        changed += Changed { added: diff.added.into(), dropped: diff.dropped.into(), unchanged: diff.unchanged.into() };
+        let diff = after.get(id).unwrap_or(&empty).diff(before.get(id).unwrap_or(&empty));
+        changed +=
+            DiffCounts { added: diff.added.into(), dropped: diff.dropped.into(), unchanged: diff.unchanged.into() };
     }
     changed
 }

@@ -1,4 +1,4 @@
-//! What the web console's Integrations page reads: the listeners that are on, and how each would reply to a check.
+//! Endpoints for the web console's Integrations page: the enabled listeners, and how each would respond to a check.
 
 use axum::Json;
 use axum::response::{IntoResponse, Response};
@@ -7,19 +7,19 @@ use dnc_wire::{Outcome, sip};
 use serde_json::{Value, json};
 
 use super::exchange::{self, Exchange};
-use super::rows::{self, Finding, Format};
+use super::rows::{self, Format, RowResult};
 use super::{authz, switch};
 use crate::admission::READ;
-use crate::refusal::Refusal;
+use crate::error::AdapterError;
 
-pub fn respond(result: Result<Value, Refusal>) -> Response {
+pub fn respond(result: Result<Value, AdapterError>) -> Response {
     match result {
         Ok(value) => Json(value).into_response(),
-        Err(refusal) => (exchange::status(refusal.kind), Json(json!({"detail": refusal.message}))).into_response(),
+        Err(error) => (exchange::status(error.kind), Json(json!({"detail": error.message}))).into_response(),
     }
 }
 
-pub async fn status(exchange: &mut Exchange<'_>) -> Result<Value, Refusal> {
+pub async fn status(exchange: &mut Exchange<'_>) -> Result<Value, AdapterError> {
     exchange.read_query()?;
     let settings = exchange.integrations.settings();
     let status = json!({
@@ -36,15 +36,15 @@ pub async fn status(exchange: &mut Exchange<'_>) -> Result<Value, Refusal> {
 }
 
 /// Makes one real check. It does not go through the listeners, and ignores rollouts and the settings of SIP peers.
-pub async fn test(exchange: &mut Exchange<'_>) -> Result<Value, Refusal> {
+pub async fn test(exchange: &mut Exchange<'_>) -> Result<Value, AdapterError> {
     exchange.read_query()?;
-    let ticket = exchange.admitted(exchange.integrations.admit_call(exchange.client())?);
+    let ticket = exchange.record_tenant(exchange.integrations.admit_call(exchange.client())?);
     let text = exchange.params.text("number");
     let number = switch::called_number(text, "")?;
-    let answer = ticket.context(CallDetails::default())?.check(number).await?;
-    let (outcome, mut row) = (Outcome::from(answer.verdict()), Vec::new());
+    let result = ticket.context(CallDetails::default())?.check(number).await?;
+    let (outcome, mut row) = (Outcome::from(result.verdict()), Vec::new());
     for entry in rows::entries(text).take(1) {
-        Format::new("", "").write(entry, Finding::Checked(number, answer.judged.judgement()), &mut row);
+        Format::new("", "").write(entry, RowResult::Checked(number, result.evaluation.evaluation()), &mut row);
     }
     let is_clear = outcome == Outcome::Clear;
     let sip_status = if is_clear { crate::sip::REDIRECT } else { crate::sip::DECLINE };
@@ -54,6 +54,6 @@ pub async fn test(exchange: &mut Exchange<'_>) -> Result<Value, Refusal> {
         "authz": authz::status(is_clear).as_str(),
         "dncscrub": String::from_utf8_lossy(&row).trim_end(),
         "resp": u8::from(!is_clear).to_string(),
-        "sip": format!("{sip_status} {}", sip::phrase(sip_status)),
+        "sip": format!("{sip_status} {}", sip::reason_phrase(sip_status)),
     }))
 }

@@ -10,27 +10,29 @@ use dnc_pipeline::Rejection;
 use super::exchange::Exchange;
 use super::params::Params;
 use super::switch::called_number;
-use crate::admission::shortened;
-use crate::refusal::Refusal;
+use crate::admission::truncate_id;
+use crate::error::AdapterError;
 
 const SOURCE: &str = "VICIdial";
 /// The start of a field that VICIdial did not replace.
 const PLACEHOLDER: &str = "--A--";
 
 pub async fn respond(exchange: &mut Exchange<'_>, body: Body) -> Response {
-    opt_out(exchange, body).await.map_or_else(|refusal| exchange.error(refusal), IntoResponse::into_response)
+    opt_out(exchange, body).await.map_or_else(|error| exchange.error_response(error), IntoResponse::into_response)
 }
 
-async fn opt_out(exchange: &mut Exchange<'_>, body: Body) -> Result<&'static str, Refusal> {
-    exchange.reject_web_pages()?;
+async fn opt_out(exchange: &mut Exchange<'_>, body: Body) -> Result<&'static str, AdapterError> {
+    exchange.reject_cross_site()?;
     exchange.read_form(body).await?;
     let ticket = exchange.integrations.admit_opt_outs(exchange.client(), 1).await?;
-    let (ticket, params) = (exchange.admitted(ticket), &exchange.params);
+    let (ticket, params) = (exchange.record_tenant(ticket), &exchange.params);
     // A wrong tenant shows up in the first test call, whatever its status.
     ticket.tenant().map_err(Rejection::from)?;
-    let status = Some(params.only(&["dispo", "status"])?).filter(|status| !status.is_empty());
+    let status = Some(params.unique(&["dispo", "status"])?).filter(|status| !status.is_empty());
     if status.is_some_and(|status| status.contains(PLACEHOLDER)) {
-        return Err(Refusal::invalid("the status was not filled in; start the URL with VAR and use --A--dispo--B--"));
+        return Err(AdapterError::invalid(
+            "the status was not filled in; start the URL with VAR and use --A--dispo--B--",
+        ));
     }
     if status.is_some_and(|status| !is_opt_out(status, params)) {
         return Ok("IGNORED");
@@ -40,9 +42,9 @@ async fn opt_out(exchange: &mut Exchange<'_>, body: Body) -> Result<&'static str
     let metadata = [("status", status), ("lead", field(&["lead", "lead_id"])), ("campaign", field(&["campaign"]))];
     let details = Addition {
         reason: "do-not-call request".into(),
-        added_by: shortened(field(&["agent", "user"]).unwrap_or(SOURCE)),
+        added_by: truncate_id(field(&["agent", "user"]).unwrap_or(SOURCE)),
         source: SOURCE.into(),
-        metadata: metadata.into_iter().filter_map(|(name, value)| Some((name.into(), shortened(value?)))).collect(),
+        metadata: metadata.into_iter().filter_map(|(name, value)| Some((name.into(), truncate_id(value?)))).collect(),
         ..Addition::default()
     };
     let added = exchange.integrations.opt_out(ticket, vec![number], details).await?;
@@ -53,13 +55,14 @@ async fn opt_out(exchange: &mut Exchange<'_>, body: Body) -> Result<&'static str
 fn is_opt_out(status: &str, params: &Params) -> bool {
     // VICIdial's own settings separate statuses with dashes or spaces, but a status can also contain a dash.
     let separators: [&[char]; 2] = [&[',', ' ', ';', '|'], &[',', ' ', ';', '|', '-']];
-    let mut others = params.all("statuses").flat_map(|list| separators.into_iter().flat_map(move |at| list.split(at)));
-    status.to_ascii_uppercase().contains("DNC") || others.any(|other| other.eq_ignore_ascii_case(status.trim()))
+    let mut extra_statuses =
+        params.all("statuses").flat_map(|list| separators.into_iter().flat_map(move |chars| list.split(chars)));
+    status.to_ascii_uppercase().contains("DNC") || extra_statuses.any(|other| other.eq_ignore_ascii_case(status.trim()))
 }
 
-/// VICIdial keeps the country code apart from the national number.
-fn with_country(params: &Params) -> Result<String, Refusal> {
-    let number = params.only(&["number", "phone_number"])?;
+/// VICIdial sends the country code separately from the national number.
+fn with_country(params: &Params) -> Result<String, AdapterError> {
+    let number = params.unique(&["number", "phone_number"])?;
     Ok(match params.text("phone_code").trim().trim_start_matches('+').parse::<u16>() {
         Ok(code @ 2..) if !number.starts_with('+') => format!("+{code}{number}"),
         _ => number.to_owned(),

@@ -6,18 +6,18 @@ use axum::http::{HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use dnc_core::failure::Kind;
-use dnc_core::verdict::Judgement;
+use dnc_core::failure::FailureKind;
+use dnc_core::verdict::Evaluation;
 use dnc_pipeline::{Api, Peer, Ticket, bearer};
 use dnc_proto::{API_KEY, REQUEST_ID_KEY, TENANT_DEFAULTED_KEY, TENANT_KEY};
 use futures::TryStreamExt;
 
 use super::params::Params;
 use crate::Integrations;
-use crate::admission::{ANONYMOUS, Client, MemoryLease, TRANSFER_LIMIT};
-use crate::refusal::Refusal;
+use crate::admission::{ANONYMOUS, Client, MemoryLease, TRANSFER_TIMEOUT};
+use crate::error::AdapterError;
 
-/// The largest body: 100,000 numbers fit in every encoding.
+/// Large enough for 100,000 numbers in every encoding.
 pub const MAX_BODY_BYTES: usize = 2 << 20;
 
 /// A request that is being served.
@@ -25,16 +25,16 @@ pub struct Exchange<'a> {
     pub integrations: &'a Integrations,
     pub head: Parts,
     pub params: Params,
-    /// The memory of the body.
+    /// The memory reservation for the body.
     pub lease: MemoryLease,
     api: Api,
     peer: &'a Peer,
     request_id: String,
     basic_password: Option<Vec<u8>>,
-    /// For the response's headers.
+    /// The tenant's name and whether it was defaulted, for the response headers.
     tenant: Option<(HeaderValue, bool)>,
     reason: Option<String>,
-    /// A status code that says more than the kind of the refusal.
+    /// Overrides the status code of the error's kind with a more specific one.
     status: Option<StatusCode>,
 }
 
@@ -60,7 +60,7 @@ impl<'a> Exchange<'a> {
         self.head.headers.get(name).map(HeaderValue::as_bytes)
     }
 
-    /// The client. Many dialers can send a key only in the URL or the form.
+    /// Extracts the client's credentials and tenant. Many dialers can send a key only in the URL or the form.
     pub fn client(&self) -> Client<'_> {
         let credential = (self.header(API_KEY).or_else(|| self.header("loginid")))
             .or_else(|| self.params.first(&["loginid", "key"]).map(str::as_bytes))
@@ -71,40 +71,40 @@ impl<'a> Exchange<'a> {
         Client { api: self.api, peer: self.peer, credential, tenant, request_id: &self.request_id }
     }
 
-    /// Notes the tenant of an admitted request for the response.
-    pub fn admitted(&mut self, ticket: Ticket) -> Ticket {
+    /// Saves the ticket's tenant for the response headers, and returns the ticket.
+    pub fn record_tenant(&mut self, ticket: Ticket) -> Ticket {
         self.tenant = ticket.tenant_name().map(|(name, is_defaulted)| (name.clone(), is_defaulted));
         ticket
     }
 
     /// Reads the query of a GET.
-    pub fn read_query(&mut self) -> Result<(), Refusal> {
-        self.allow(&[Method::GET], "use GET")?;
+    pub fn read_query(&mut self) -> Result<(), AdapterError> {
+        self.require_method(&[Method::GET], "use GET")?;
         self.params.add_form(self.head.uri.query().unwrap_or_default().as_bytes())
     }
 
     /// Reads the query and the body of a GET or POST. The key may be in the body, so its memory is charged to the client's address.
-    pub async fn read_form(&mut self, body: Body) -> Result<(), Refusal> {
-        self.allow(&[Method::GET, Method::POST], "use GET or POST")?;
+    pub async fn read_form(&mut self, body: Body) -> Result<(), AdapterError> {
+        self.require_method(&[Method::GET, Method::POST], "use GET or POST")?;
         self.params.add_form(self.head.uri.query().unwrap_or_default().as_bytes())?;
         if body.is_end_stream() {
             return Ok(());
         }
-        let late = |_| Refusal::new(Kind::Unavailable, "timed out reading the request body");
-        let bytes = tokio::time::timeout(TRANSFER_LIMIT, self.receive(body)).await.map_err(late)??;
+        let timed_out = |_| AdapterError::new(FailureKind::Unavailable, "timed out reading the request body");
+        let bytes = tokio::time::timeout(TRANSFER_TIMEOUT, self.receive(body)).await.map_err(timed_out)??;
         let content_type = self.head.headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
         self.params.add_body(content_type.unwrap_or_default(), bytes).await
     }
 
-    async fn receive(&mut self, body: Body) -> Result<Vec<u8>, Refusal> {
+    async fn receive(&mut self, body: Body) -> Result<Vec<u8>, AdapterError> {
         let mut expected = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
         let (mut chunks, mut bytes, mut lease) = (body.into_data_stream(), Vec::new(), MemoryLease::default());
         loop {
             if expected > MAX_BODY_BYTES {
                 return Err(self.too_large(format!("the body can have at most {MAX_BODY_BYTES} bytes")));
             }
-            lease.cover(self.integrations, self.client(), &ANONYMOUS, expected).await?;
-            match chunks.try_next().await.map_err(|_| Refusal::invalid("failed to read the request body"))? {
+            lease.reserve(self.integrations, self.client(), &ANONYMOUS, expected).await?;
+            match chunks.try_next().await.map_err(|_| AdapterError::invalid("failed to read the request body"))? {
                 Some(chunk) => bytes.extend_from_slice(&chunk),
                 None => break,
             }
@@ -114,49 +114,49 @@ impl<'a> Exchange<'a> {
         Ok(bytes)
     }
 
-    pub fn too_large(&mut self, limit: String) -> Refusal {
+    pub fn too_large(&mut self, limit: String) -> AdapterError {
         self.status = Some(StatusCode::PAYLOAD_TOO_LARGE);
-        Refusal::invalid(format!("{limit}; split the request"))
+        AdapterError::invalid(format!("{limit}; split the request"))
     }
 
-    fn allow(&mut self, methods: &[Method], advice: &str) -> Result<(), Refusal> {
+    fn require_method(&mut self, methods: &[Method], advice: &str) -> Result<(), AdapterError> {
         if methods.contains(&self.head.method) {
             return Ok(());
         }
         self.status = Some(StatusCode::METHOD_NOT_ALLOWED);
-        Err(Refusal::invalid(format!("unsupported method; {advice}")))
+        Err(AdapterError::invalid(format!("unsupported method; {advice}")))
     }
 
-    /// Rejects a write that a web page may have made a browser send.
+    /// Rejects a write that a web page may have triggered in a browser (CSRF).
     ///
-    /// It is stricter than the REST API's guard, because these writes work by GET: an image on a plain HTTP page is requested
-    /// with neither `Origin` nor `Sec-Fetch-Site`.
-    pub fn reject_web_pages(&self) -> Result<(), Refusal> {
+    /// This is stricter than the REST API's guard, because these writes work by GET: an image on a plain HTTP page is
+    /// requested with neither `Origin` nor `Sec-Fetch-Site`.
+    pub fn reject_cross_site(&self) -> Result<(), AdapterError> {
         let is_browser = self.header("user-agent").is_some_and(|agent| agent.starts_with(b"Mozilla/"))
             && self.header("accept-language").is_some();
-        let is_foreign = match self.header("sec-fetch-site") {
+        let is_cross_site = match self.header("sec-fetch-site") {
             Some(site) => !matches!(site, b"same-origin" | b"none"),
             None => is_browser || self.header("origin").is_some(),
         };
         let message = "web pages cannot change opt-outs through this URL; call it from a server, or use the REST API";
-        if is_foreign { Err(Refusal::new(Kind::Forbidden, message)) } else { Ok(()) }
+        if is_cross_site { Err(AdapterError::new(FailureKind::Forbidden, message)) } else { Ok(()) }
     }
 
-    /// Notes why a number is not CLEAR.
-    pub fn explain(&mut self, judgement: &Judgement) {
-        self.reason = Some(judgement.grounds().join(", ")).filter(|grounds| !grounds.is_empty());
+    /// Sets the `dnc-reason` header to the reasons that a number is not CLEAR.
+    pub fn set_reason(&mut self, evaluation: &Evaluation) {
+        self.reason = Some(evaluation.reason_codes().join(", ")).filter(|codes| !codes.is_empty());
     }
 
-    /// Records a refusal, and returns its usual status code.
-    pub fn refuse(&mut self, refusal: &Refusal) -> StatusCode {
-        self.integrations.failures().record(self.api, refusal);
-        self.reason = Some(refusal.message.clone());
-        self.status.unwrap_or(status(refusal.kind))
+    /// Counts and logs an error, sets `dnc-reason`, and returns the matching status code.
+    pub fn record_error(&mut self, error: &AdapterError) -> StatusCode {
+        self.integrations.failures().record(self.api, error);
+        self.reason = Some(error.message.clone());
+        self.status.unwrap_or(status(error.kind))
     }
 
     /// The response to a write that failed, or to a request that could not be read.
-    pub fn error(&mut self, refusal: Refusal) -> Response {
-        (self.refuse(&refusal), format!("ERROR: {}", refusal.message)).into_response()
+    pub fn error_response(&mut self, error: AdapterError) -> Response {
+        (self.record_error(&error), format!("ERROR: {}", error.message)).into_response()
     }
 
     pub fn finish(self, mut response: Response) -> Response {
@@ -176,15 +176,15 @@ impl<'a> Exchange<'a> {
     }
 }
 
-pub fn status(kind: Kind) -> StatusCode {
+pub fn status(kind: FailureKind) -> StatusCode {
     match kind {
-        Kind::Invalid => StatusCode::BAD_REQUEST,
-        Kind::Unauthenticated => StatusCode::UNAUTHORIZED,
-        Kind::Forbidden => StatusCode::FORBIDDEN,
-        Kind::NotFound => StatusCode::NOT_FOUND,
-        Kind::Precondition | Kind::Exists | Kind::Aborted => StatusCode::CONFLICT,
-        Kind::Exhausted => StatusCode::TOO_MANY_REQUESTS,
-        Kind::Unavailable | Kind::Internal => StatusCode::SERVICE_UNAVAILABLE,
+        FailureKind::Invalid => StatusCode::BAD_REQUEST,
+        FailureKind::Unauthenticated => StatusCode::UNAUTHORIZED,
+        FailureKind::Forbidden => StatusCode::FORBIDDEN,
+        FailureKind::NotFound => StatusCode::NOT_FOUND,
+        FailureKind::Precondition | FailureKind::Exists | FailureKind::Aborted => StatusCode::CONFLICT,
+        FailureKind::Exhausted => StatusCode::TOO_MANY_REQUESTS,
+        FailureKind::Unavailable | FailureKind::Internal => StatusCode::SERVICE_UNAVAILABLE,
     }
 }
 

@@ -28,10 +28,10 @@ use crate::Integrations;
 /// The port on which a request arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HttpPort {
-    /// That of the REST API.
+    /// The REST API's port.
     Rest,
-    /// The integrations' own.
-    Own,
+    /// The dedicated port, `integrations_listen`.
+    Dedicated,
 }
 
 /// A path that the integrations serve.
@@ -57,19 +57,19 @@ impl Integrations {
         if path.starts_with("/api/") {
             return None;
         }
-        let is = |route: &str| path.trim_end_matches('/').eq_ignore_ascii_case(route);
-        let is_below = |route| path.strip_prefix(route).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
+        let is_path = |route: &str| path.trim_end_matches('/').eq_ignore_ascii_case(route);
+        let is_under = |route| path.strip_prefix(route).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
         Some(Route(match port {
-            HttpPort::Rest if is("/integrations/status") => Handler::Status,
-            HttpPort::Rest if is("/integrations/test") => Handler::Test,
+            HttpPort::Rest if is_path("/integrations/status") => Handler::Status,
+            HttpPort::Rest if is_path("/integrations/test") => Handler::Test,
             HttpPort::Rest if !self.settings().options.on_rest_port => return None,
-            HttpPort::Own if is("/healthz") => Handler::Live,
-            HttpPort::Own if is("/readyz") => Handler::Ready,
-            _ if is_below(switch::PATH) => Handler::Switch,
-            _ if is_below("/authz") => Handler::Authz,
-            _ if is("/app/main/rpc/scrub") => Handler::Scrub,
-            _ if is("/app/main/rpc/pdnc") => Handler::Pdnc,
-            _ if is("/vicidial/opt-out") => Handler::Dispo,
+            HttpPort::Dedicated if is_path("/healthz") => Handler::Live,
+            HttpPort::Dedicated if is_path("/readyz") => Handler::Ready,
+            _ if is_under(switch::PATH) => Handler::Switch,
+            _ if is_under("/authz") => Handler::Authz,
+            _ if is_path("/app/main/rpc/scrub") => Handler::Scrub,
+            _ if is_path("/app/main/rpc/pdnc") => Handler::Pdnc,
+            _ if is_path("/vicidial/opt-out") => Handler::Dispo,
             _ => return None,
         }))
     }

@@ -1,16 +1,17 @@
 //! The rows of a DNCScrub response, in CSV and JSON.
 //!
-//! VICIdial stores a CSV row in an unescaped SQL string of 255 bytes, and stops at the first row whose number it does not expect. So
-//! a row has no quotes, repeats the number as it was sent, and has only characters that are safe there.
+//! VICIdial stores a CSV row in an unescaped SQL string of 255 bytes, and stops at the first row whose number it does
+//! not expect. A row therefore has no quotes, echoes the number as it was sent, and contains only characters that are
+//! safe in SQL.
 
 use std::borrow::Cow;
 
 use dnc_core::area::Area;
 use dnc_core::number::PhoneNumber;
-use dnc_core::place::Place;
-use dnc_core::verdict::{Judgement, Reason, Verdict};
+use dnc_core::place::Jurisdiction;
+use dnc_core::verdict::{Evaluation, Reason, Verdict};
 
-use crate::refusal::Refusal;
+use crate::error::AdapterError;
 
 /// The fields of version 5. Earlier versions have the first 14.
 const FIELDS: [&str; 17] = [
@@ -32,8 +33,8 @@ const FIELDS: [&str; 17] = [
     "IsWirelessOrVoIP",
     "LineType",
 ];
-const OLD_COLUMNS: usize = 14;
-/// Three fields of this size and the others fit in 255 bytes.
+const LEGACY_COLUMNS: usize = 14;
+/// A row fits in 255 bytes even if its 3 variable fields (number, ID and reason) all have this length.
 const MAX_CSV_FIELD: usize = 68;
 
 /// The encoding of a response.
@@ -51,19 +52,20 @@ pub struct Entry<'a> {
     id: &'a str,
 }
 
-/// What a row reports.
+/// The result for one entry.
 #[derive(Clone, Copy)]
-pub enum Finding<'a> {
-    Checked(PhoneNumber, &'a Judgement),
+pub enum RowResult<'a> {
+    Checked(PhoneNumber, &'a Evaluation),
     Invalid,
-    Refused(&'a Refusal),
+    Failed(&'a AdapterError),
 }
 
-/// The entries of a `phoneList`. An empty one in the middle keeps its place, so that rows and leads stay aligned.
+/// Splits a `phoneList` into entries. Empty entries in the middle are kept, so that rows and leads stay aligned.
 pub fn entries(list: &str) -> impl Iterator<Item = Entry<'_>> + Clone {
     list.split_terminator(',').map(|entry| {
         let entry = entry.trim_matches(['\r', '\n']);
-        // Such an ID has swallowed the next entry of a list with another separator, so the whole is no valid number.
+        // A `|` or line break in the ID means that the list uses another separator and the ID has swallowed the next
+        // entry. Leave it unsplit, so that it is an invalid number.
         let (phone, id) =
             entry.split_once('|').filter(|(_, id)| !id.contains(['|', '\r', '\n'])).unwrap_or((entry, ""));
         Entry { phone, id }
@@ -76,7 +78,7 @@ impl Format {
         match version.trim().parse::<u32>() {
             _ if output.trim().eq_ignore_ascii_case("json") => Self::Json,
             Ok(5..) => Self::Csv(FIELDS.len()),
-            _ => Self::Csv(OLD_COLUMNS),
+            _ => Self::Csv(LEGACY_COLUMNS),
         }
     }
 
@@ -85,15 +87,15 @@ impl Format {
     }
 
     /// Appends a row. In JSON, that is an object without a separator.
-    pub fn write(self, entry: Entry<'_>, finding: Finding<'_>, out: &mut Vec<u8>) {
-        let location = if let Finding::Checked(number, _) = finding { location(number.area()) } else { String::new() };
+    pub fn write(self, entry: Entry<'_>, result: RowResult<'_>, out: &mut Vec<u8>) {
+        let location = if let RowResult::Checked(number, _) = result { location(number.area()) } else { String::new() };
         let (country, region) = location.split_once('-').unwrap_or((location.as_str(), ""));
-        let (code, reason) = code_and_reason(finding, country, region);
+        let (code, reason) = code_and_reason(result, country, region);
         let values = [entry.phone, code, entry.id, &reason, region, country].into_iter().chain(std::iter::repeat(""));
         match self {
             Self::Csv(columns) => {
                 for (column, value) in values.take(columns).enumerate() {
-                    out.extend(value.bytes().take(MAX_CSV_FIELD).map(safe));
+                    out.extend(value.bytes().take(MAX_CSV_FIELD).map(sanitize));
                     out.push(if column + 1 < columns { b',' } else { b'\n' });
                 }
             }
@@ -102,7 +104,7 @@ impl Format {
                     for part in [if column == 0 { "{\"" } else { ",\"" }, name, "\":"] {
                         out.extend_from_slice(part.as_bytes());
                     }
-                    serde_json::to_writer(&mut *out, value).expect("a string is JSON");
+                    serde_json::to_writer(&mut *out, value).expect("serializing a string cannot fail");
                 }
                 out.push(b'}');
             }
@@ -110,31 +112,31 @@ impl Format {
     }
 }
 
-fn safe(byte: u8) -> u8 {
+fn sanitize(byte: u8) -> u8 {
     if byte.is_ascii_alphanumeric() || b" ();:._/-+".contains(&byte) { byte } else { b'_' }
 }
 
 /// VICIdial's inbound filter looks for `National (USA)`, `Litigator` and `not a valid number` in the text.
-fn code_and_reason(finding: Finding<'_>, country: &str, region: &str) -> (&'static str, Cow<'static, str>) {
-    let judgement = match finding {
-        Finding::Checked(_, judgement) => judgement,
-        Finding::Invalid => return ("I", "not a valid number".into()),
-        Finding::Refused(refusal) => return ("B", format!("Error: {}", refusal.message).into()),
+fn code_and_reason(result: RowResult<'_>, country: &str, region: &str) -> (&'static str, Cow<'static, str>) {
+    let evaluation = match result {
+        RowResult::Checked(_, evaluation) => evaluation,
+        RowResult::Invalid => return ("I", "not a valid number".into()),
+        RowResult::Failed(error) => return ("B", format!("Error: {}", error.message).into()),
     };
-    let has = |reason| judgement.reasons.contains(&reason);
-    let own = [Reason::ConsumerOptOut, Reason::InternalSuppression, Reason::MatchedSuppressionRule];
-    match judgement.verdict {
-        Verdict::Clear if judgement.exemption.is_some() => ("O", "Exempt".into()),
+    let has = |reason| evaluation.reasons.contains(&reason);
+    let internal_reasons = [Reason::ConsumerOptOut, Reason::InternalSuppression, Reason::MatchedSuppressionRule];
+    match evaluation.verdict {
+        Verdict::Clear if evaluation.exemption.is_some() => ("O", "Exempt".into()),
         Verdict::Clear => ("C", ";;;".into()),
         Verdict::Unknown(cause) => ("B", format!("Unknown: {}", cause.as_str()).into()),
-        Verdict::Listed if own.into_iter().any(has) => ("P", "Internal DNC".into()),
+        Verdict::Listed if internal_reasons.into_iter().any(has) => ("P", "Internal DNC".into()),
         Verdict::Listed if has(Reason::LitigationList) => ("D", "Litigator".into()),
-        // Also for a wireless list: the vendor's `W` means that the number may be dialed by hand.
+        // A wireless listing also gets `D`, because the vendor's `W` means that the number may be dialed manually.
         Verdict::Listed => {
-            let part = |reason, name: &str, place: &str| match (has(reason), place) {
+            let part = |reason, name: &str, jurisdiction: &str| match (has(reason), jurisdiction) {
                 (false, _) => String::new(),
                 (true, "") => name.into(),
-                (true, place) => format!("{name} ({place})"),
+                (true, jurisdiction) => format!("{name} ({jurisdiction})"),
             };
             let parts = [
                 part(Reason::FederalDncRegistry, "National", if country == "US" { "USA" } else { country }),
@@ -149,8 +151,8 @@ fn code_and_reason(finding: Finding<'_>, country: &str, region: &str) -> (&'stat
 
 /// The ISO 3166 code of an area code's state, or else of its country; empty if that is not known.
 fn location(area: Area) -> String {
-    match Place::of_area(area) {
-        [place] => place.to_string(),
+    match Jurisdiction::for_area(area) {
+        [jurisdiction] => jurisdiction.to_string(),
         [first, others @ ..] if others.iter().all(|other| other.country() == first.country()) => {
             first.country().to_string()
         }
@@ -161,23 +163,23 @@ fn location(area: Area) -> String {
 #[cfg(test)]
 mod tests {
     use dnc_cluster::testing::{clear, listed, number};
-    use dnc_core::exemption::Ground;
+    use dnc_core::exemption::Basis;
     use dnc_core::ids::RequestId;
 
     use super::*;
 
-    fn row(entry: &str, finding: Finding<'_>) -> String {
+    fn row(entry: &str, result: RowResult<'_>) -> String {
         let mut out = Vec::new();
-        Format::new("", "5").write(entries(entry).next().unwrap(), finding, &mut out);
+        Format::new("", "5").write(entries(entry).next().unwrap(), result, &mut out);
         String::from_utf8(out).unwrap()
     }
 
     #[test]
     fn each_kind_of_listing_has_a_code_that_vicidial_blocks() {
-        let start = |judgement: Judgement| {
-            row("2015550100", Finding::Checked(number("2015550100"), &judgement))[11..].replace(",,,,,,,,,,,\n", "")
+        let row_fields = |evaluation: Evaluation| {
+            row("2015550100", RowResult::Checked(number("2015550100"), &evaluation))[11..].replace(",,,,,,,,,,,\n", "")
         };
-        let listed_by = |reasons: &[Reason]| start(Judgement { reasons: reasons.to_vec(), ..listed("x") });
+        let listed_by = |reasons: &[Reason]| row_fields(Evaluation { reasons: reasons.to_vec(), ..listed("x") });
         assert_eq!(listed_by(&[Reason::ConsumerOptOut, Reason::LitigationList]), "P,,Internal DNC,NJ,US");
         assert_eq!(listed_by(&[Reason::LitigationList, Reason::FederalDncRegistry]), "D,,Litigator,NJ,US");
         assert_eq!(
@@ -186,16 +188,19 @@ mod tests {
         );
         assert_eq!(listed_by(&[Reason::WirelessList]), "D,,;;;W,NJ,US");
         assert_eq!(
-            start(Judgement { exemption: Some((RequestId(1), Ground::Consent)), ..clear("x") }),
+            row_fields(Evaluation { exemption: Some((RequestId(1), Basis::Consent)), ..clear("x") }),
             "O,,Exempt,NJ,US"
         );
     }
 
     #[test]
-    fn a_row_fits_vicidials_unescaped_column_whatever_was_sent() {
+    fn any_input_fits_vicidials_unescaped_column() {
         let long = "O'Neil \"\\é\n".repeat(40);
-        let row = row(&format!("{long}|{long}"), Finding::Refused(&Refusal::invalid(format!("a,{long}"))));
+        let row = row(&format!("{long}|{long}"), RowResult::Failed(&AdapterError::invalid(format!("a,{long}"))));
         assert!(row.len() <= 255 && row.matches(',').count() == 16, "{row}");
-        assert!(row.trim_end().bytes().all(|byte| byte == b',' || (safe(byte) == byte && byte.is_ascii())), "{row}");
+        assert!(
+            row.trim_end().bytes().all(|byte| byte == b',' || (sanitize(byte) == byte && byte.is_ascii())),
+            "{row}"
+        );
     }
 }

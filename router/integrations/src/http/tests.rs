@@ -1,37 +1,37 @@
 use axum::body::{Body, to_bytes};
-use dnc_cluster::testing::{Written, number};
+use dnc_cluster::testing::{WriteMode, number};
 use dnc_core::access::Role;
 use dnc_core::tenant::DEFAULT_TENANT_ID;
 use dnc_pipeline::Mode;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::testing::{CLEAR, LISTED, Rig, UNKNOWN};
+use crate::testing::{CLEAR, LISTED, TestRouter, UNKNOWN};
 
 const SCRUB: &str = "/app/main/rpc/scrub";
 const PDNC: &str = "/app/main/rpc/pdnc";
 
-async fn send(rig: &Rig, method: &str, uri: &str, headers: &[(&str, &str)], body: &str) -> (u16, String) {
+async fn send(router: &TestRouter, method: &str, uri: &str, headers: &[(&str, &str)], body: &str) -> (u16, String) {
     let request = headers.iter().fold(Request::builder(), |request, (name, value)| request.header(*name, *value));
     let request = request.method(method).uri(uri).body(Body::from(body.to_owned())).unwrap();
-    let port = if uri.starts_with("/integrations") { HttpPort::Rest } else { HttpPort::Own };
-    let route = rig.integrations.route(port, request.uri().path()).unwrap();
-    let response = rig.integrations.respond(route, &Arc::default(), request).await;
+    let port = if uri.starts_with("/integrations") { HttpPort::Rest } else { HttpPort::Dedicated };
+    let route = router.integrations.route(port, request.uri().path()).unwrap();
+    let response = router.integrations.respond(route, &Arc::default(), request).await;
     assert_eq!(response.headers()["cache-control"], "no-store");
     let status = response.status().as_u16();
     (status, String::from_utf8(to_bytes(response.into_body(), usize::MAX).await.unwrap().into()).unwrap())
 }
 
-async fn get(rig: &Rig, uri: &str) -> (u16, String) {
-    send(rig, "GET", uri, &[], "").await
+async fn get(router: &TestRouter, uri: &str) -> (u16, String) {
+    send(router, "GET", uri, &[], "").await
 }
 
-async fn multipart(rig: &Rig, fields: &[(&str, &str)]) -> (u16, String) {
+async fn multipart(router: &TestRouter, fields: &[(&str, &str)]) -> (u16, String) {
     let part = |(name, value): &(&str, &str)| {
         format!("--b\r\nContent-Disposition: form-data; name=\"{name}\"\r\n\r\n{value}\r\n")
     };
     let body = fields.iter().map(part).collect::<String>() + "--b--\r\n";
-    send(rig, "POST", SCRUB, &[("content-type", "multipart/form-data; boundary=b")], &body).await
+    send(router, "POST", SCRUB, &[("content-type", "multipart/form-data; boundary=b")], &body).await
 }
 
 fn ok(body: &str) -> (u16, String) {
@@ -45,8 +45,8 @@ fn codes(csv: &str) -> String {
 #[tokio::test]
 async fn the_rest_port_serves_the_integrations_only_if_configured() {
     let route = |on_rest_port, path| {
-        let rig = Rig::with(Mode::Off, |settings, _| settings.options.on_rest_port = on_rest_port);
-        rig.integrations.route(HttpPort::Rest, path).is_some()
+        let router = TestRouter::with(Mode::Off, |settings, _| settings.options.on_rest_port = on_rest_port);
+        router.integrations.route(HttpPort::Rest, path).is_some()
     };
     assert!(route(true, SCRUB) && !route(false, SCRUB) && route(false, "/integrations/status"));
     assert!(!route(true, "/readyz") && !route(true, "/authzx") && !route(true, "/api/v1/dnc/check/2015550100"));
@@ -54,9 +54,9 @@ async fn the_rest_port_serves_the_integrations_only_if_configured() {
 
 #[tokio::test]
 async fn a_switch_gets_clear_only_for_a_clear_number_and_a_valid_request() {
-    let rig = Rig::new(Mode::Required);
-    let (key, _) = rig.key(Role::Telephony).await;
-    for (rest, status, word) in [
+    let router = TestRouter::new(Mode::Required);
+    let (key, _) = router.create_key(Role::Telephony).await;
+    for (rest, status, outcome) in [
         (format!("/{CLEAR}?key={key}"), 200, "CLEAR"),
         (format!("?number=sip:9{CLEAR};rn={LISTED}@sbc&prefix=9,011+&Key={key}"), 200, "CLEAR"),
         (format!("/%2B1{LISTED};npdi;rn=+1{CLEAR}?key={key}"), 200, "LISTED"),
@@ -73,21 +73,22 @@ async fn a_switch_gets_clear_only_for_a_clear_number_and_a_valid_request() {
         (format!("/{CLEAR}?key={key}&number={LISTED}"), 400, "ERROR"),
         (format!("?key={key}&number={CLEAR}&number={LISTED}"), 400, "ERROR"),
     ] {
-        assert_eq!(get(&rig, &format!("/switch/check{rest}")).await, (status, word.into()), "{rest}");
+        assert_eq!(get(&router, &format!("/switch/check{rest}")).await, (status, outcome.into()), "{rest}");
     }
     let basic = base64::Engine::encode(&base64::prelude::BASE64_STANDARD, format!("dnc:{key}"));
     let headers = [("authorization", &*format!("Basic {basic}"))];
-    assert_eq!(send(&rig, "GET", &format!("/switch/check/{CLEAR}"), &headers, "").await, ok("CLEAR"));
+    assert_eq!(send(&router, "GET", &format!("/switch/check/{CLEAR}"), &headers, "").await, ok("CLEAR"));
 }
 
 #[tokio::test]
-async fn a_proxy_gets_403_for_every_doubt() {
-    let rig = Rig::new(Mode::Required);
-    let (key, _) = rig.key(Role::Telephony).await;
+async fn authz_returns_403_unless_clear() {
+    let router = TestRouter::new(Mode::Required);
+    let (key, _) = router.create_key(Role::Telephony).await;
     let (key, clear) = (("x-api-key", key.as_str()), ("x-dnc-number", CLEAR));
-    let ask = async |headers: &[(&str, &str)]| send(&rig, "PUT", "/authz/dial?tenant=x&number=1", headers, "").await;
-    assert_eq!(ask(&[key, clear, ("authorization", "Bearer for-the-upstream")]).await, ok(""));
-    for (headers, word) in [
+    let authorize =
+        async |headers: &[(&str, &str)]| send(&router, "PUT", "/authz/dial?tenant=x&number=1", headers, "").await;
+    assert_eq!(authorize(&[key, clear, ("authorization", "Bearer for-the-upstream")]).await, ok(""));
+    for (headers, outcome) in [
         (vec![key, ("x-dnc-number", LISTED)], "LISTED"),
         (vec![key, ("x-dnc-number", UNKNOWN)], "UNKNOWN"),
         (vec![key, ("x-dnc-number", &format!("{CLEAR},{LISTED}"))], "INVALID"),
@@ -96,42 +97,42 @@ async fn a_proxy_gets_403_for_every_doubt() {
         (vec![key], "ERROR"),
         (vec![clear], "ERROR"),
     ] {
-        assert_eq!(ask(&headers).await, (403, word.into()), "{headers:?}");
+        assert_eq!(authorize(&headers).await, (403, outcome.into()), "{headers:?}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_overloaded_router_blocks_in_each_protocol() {
-    let rig = Rig::with(Mode::Off, |_, limits| limits.max_in_flight = 0);
-    assert_eq!(get(&rig, &format!("/switch/check/{CLEAR}")).await, ok("UNKNOWN"));
-    assert_eq!(send(&rig, "GET", "/authz", &[("x-dnc-number", CLEAR)], "").await, (403, "UNKNOWN".into()));
-    let (status, rows) = multipart(&rig, &[("phoneList", &format!("{CLEAR},{CLEAR}"))]).await;
+    let router = TestRouter::with(Mode::Off, |_, limits| limits.max_in_flight = 0);
+    assert_eq!(get(&router, &format!("/switch/check/{CLEAR}")).await, ok("UNKNOWN"));
+    assert_eq!(send(&router, "GET", "/authz", &[("x-dnc-number", CLEAR)], "").await, (403, "UNKNOWN".into()));
+    let (status, rows) = multipart(&router, &[("phoneList", &format!("{CLEAR},{CLEAR}"))]).await;
     assert_eq!((status, codes(&rows)), ok("BB"));
-    assert_eq!(get(&rig, &format!("/vicidial/opt-out?number={CLEAR}")).await.0, 429);
+    assert_eq!(get(&router, &format!("/vicidial/opt-out?number={CLEAR}")).await.0, 429);
 }
 
 #[tokio::test]
 async fn all_four_encodings_of_a_scrub_give_the_same_rows() {
-    let (rig, list) = (Rig::new(Mode::Required), format!("{LISTED},{CLEAR}|7,,12,{UNKNOWN},{LISTED}"));
-    let (key, _) = rig.key(Role::Telephony).await;
+    let (router, list) = (TestRouter::new(Mode::Required), format!("{LISTED},{CLEAR}|7,,12,{UNKNOWN},{LISTED}"));
+    let (key, _) = router.create_key(Role::Telephony).await;
     let expected = ok("2015550100,D,,National (USA);;;,NJ,US,,,,,,,,\n2015550101,C,7,;;;,NJ,US,,,,,,,,\n\
          ,I,,not a valid number,,,,,,,,,,\n12,I,,not a valid number,,,,,,,,,,\n\
          2015550199,B,,Unknown: unavailable,NJ,US,,,,,,,,\n2015550100,D,,National (USA);;;,NJ,US,,,,,,,,\n");
     let form = format!("version=3&loginId={key}&projId=&phoneList={}", list.replace('|', "%7C"));
-    assert_eq!(get(&rig, &format!("{SCRUB}?{form}")).await, expected);
-    assert_eq!(send(&rig, "POST", SCRUB, &[], &form).await, expected);
-    assert_eq!(multipart(&rig, &[("loginId", &key), ("version", "3"), ("phoneList", &list)]).await, expected);
+    assert_eq!(get(&router, &format!("{SCRUB}?{form}")).await, expected);
+    assert_eq!(send(&router, "POST", SCRUB, &[], &form).await, expected);
+    assert_eq!(multipart(&router, &[("loginId", &key), ("version", "3"), ("phoneList", &list)]).await, expected);
     let body = json!({"phoneList": list, "version": 3, "campaignId": null}).to_string();
-    assert_eq!(send(&rig, "POST", SCRUB, &[("loginId", &key)], &body).await, expected);
+    assert_eq!(send(&router, "POST", SCRUB, &[("loginId", &key)], &body).await, expected);
 }
 
 #[tokio::test]
 async fn vicidials_largest_batch_keeps_its_order_and_duplicates_even_with_a_bad_key() {
-    let rig = Rig::new(Mode::Required);
-    let (key, _) = rig.key(Role::Telephony).await;
+    let router = TestRouter::new(Mode::Required);
+    let (key, _) = router.create_key(Role::Telephony).await;
     let numbers: Vec<&str> = [LISTED, CLEAR, "0000000000"].into_iter().cycle().take(50_999).collect();
     for (key, pattern) in [(key.as_str(), "DCI"), ("wrong", "BBB")] {
-        let (status, rows) = multipart(&rig, &[("loginId", key), ("phoneList", &numbers.join(","))]).await;
+        let (status, rows) = multipart(&router, &[("loginId", key), ("phoneList", &numbers.join(","))]).await;
         assert_eq!(status, 200);
         assert!(rows.lines().map(|row| &row[..10]).eq(numbers.iter().copied()));
         assert!(codes(&rows).chars().eq(pattern.chars().cycle().take(numbers.len())));
@@ -140,9 +141,9 @@ async fn vicidials_largest_batch_keeps_its_order_and_duplicates_even_with_a_bad_
 
 #[tokio::test]
 async fn a_json_scrub_is_one_array_of_strings_across_batches() {
-    let (rig, mut list) = (Rig::new(Mode::Off), vec![CLEAR; 2_000]);
+    let (router, mut list) = (TestRouter::new(Mode::Off), vec![CLEAR; 2_000]);
     list.push("2015550100|O'Neil \"7\"");
-    let (_, text) = send(&rig, "POST", SCRUB, &[], &json!({"phoneList": list, "output": "json"}).to_string()).await;
+    let (_, text) = send(&router, "POST", SCRUB, &[], &json!({"phoneList": list, "output": "json"}).to_string()).await;
     let rows: Vec<Value> = serde_json::from_str(&text).unwrap();
     assert_eq!((rows.len(), rows[0].as_object().unwrap().len()), (2_001, 17));
     assert_eq!([&rows[2_000]["ResultCode"], &rows[2_000]["Reserved"]], ["D", "O'Neil \"7\""]);
@@ -150,35 +151,36 @@ async fn a_json_scrub_is_one_array_of_strings_across_batches() {
 
 #[tokio::test]
 async fn a_scrub_without_a_readable_list_is_an_error() {
-    let rig = Rig::new(Mode::Off);
-    assert_eq!(get(&rig, SCRUB).await.0, 400);
-    assert_eq!(send(&rig, "POST", SCRUB, &[], "{\"phoneList\": ").await.0, 400);
-    assert_eq!(send(&rig, "POST", SCRUB, &[], &format!("phoneList={}", ",".repeat(100_001))).await.0, 413);
-    assert_eq!(send(&rig, "POST", SCRUB, &[], &"a".repeat(exchange::MAX_BODY_BYTES + 1)).await.0, 413);
+    let router = TestRouter::new(Mode::Off);
+    assert_eq!(get(&router, SCRUB).await.0, 400);
+    assert_eq!(send(&router, "POST", SCRUB, &[], "{\"phoneList\": ").await.0, 400);
+    assert_eq!(send(&router, "POST", SCRUB, &[], &format!("phoneList={}", ",".repeat(100_001))).await.0, 413);
+    assert_eq!(send(&router, "POST", SCRUB, &[], &"a".repeat(exchange::MAX_BODY_BYTES + 1)).await.0, 413);
 }
 
 #[tokio::test]
 async fn pdnc_adds_reports_counts_and_removes() {
-    let rig = Rig::with(Mode::Required, |settings, _| settings.options.allow_removal = true);
-    let ((dialer, _), (officer, _)) = (rig.key(Role::Telephony).await, rig.key(Role::Compliance).await);
-    let act = async |key: &str, rest: &str| get(&rig, &format!("{PDNC}?loginId={key}&actionType={rest}")).await;
-    assert_eq!(act(&dialer, &format!("add&phoneList={CLEAR},bad")).await.0, 400);
-    assert!(rig.opt_outs().is_empty());
-    assert_eq!(act(&dialer, &format!("add&phoneList={CLEAR},bad,{CLEAR}&ignoreInvalid=1")).await, ok(""));
+    let router = TestRouter::with(Mode::Required, |settings, _| settings.options.allow_removal = true);
+    let ((dialer, _), (officer, _)) =
+        (router.create_key(Role::Telephony).await, router.create_key(Role::Compliance).await);
+    let pdnc = async |key: &str, rest: &str| get(&router, &format!("{PDNC}?loginId={key}&actionType={rest}")).await;
+    assert_eq!(pdnc(&dialer, &format!("add&phoneList={CLEAR},bad")).await.0, 400);
+    assert!(router.opt_outs().is_empty());
+    assert_eq!(pdnc(&dialer, &format!("add&phoneList={CLEAR},bad,{CLEAR}&ignoreInvalid=1")).await, ok(""));
     let status = format!("status&phoneList={LISTED},{CLEAR}");
-    assert_eq!(act(&dialer, &status).await, ok("2015550100,0\n2015550101,1\n"));
-    assert_eq!(act(&officer, "count").await, ok("1"));
-    assert_eq!(act(&dialer, &format!("add&phoneList={}", [LISTED; 101].join(","))).await.0, 403);
-    assert_eq!(act(&dialer, &format!("remove&phoneList={CLEAR}")).await.0, 403);
-    assert_eq!(act(&officer, &format!("remove&phoneList={CLEAR},{LISTED}")).await, ok(""));
-    assert_eq!(act(&dialer, &status).await, ok("2015550100,0\n2015550101,0\n"));
-    rig.fake.lose_queries();
-    assert_eq!(act(&dialer, &status).await.0, 503);
+    assert_eq!(pdnc(&dialer, &status).await, ok("2015550100,0\n2015550101,1\n"));
+    assert_eq!(pdnc(&officer, "count").await, ok("1"));
+    assert_eq!(pdnc(&dialer, &format!("add&phoneList={}", [LISTED; 101].join(","))).await.0, 403);
+    assert_eq!(pdnc(&dialer, &format!("remove&phoneList={CLEAR}")).await.0, 403);
+    assert_eq!(pdnc(&officer, &format!("remove&phoneList={CLEAR},{LISTED}")).await, ok(""));
+    assert_eq!(pdnc(&dialer, &status).await, ok("2015550100,0\n2015550101,0\n"));
+    router.fake.lose_queries();
+    assert_eq!(pdnc(&dialer, &status).await.0, 503);
 }
 
 #[tokio::test]
 async fn a_request_that_would_lose_an_opt_out_is_not_acknowledged() {
-    let rig = Rig::new(Mode::Off);
+    let router = TestRouter::new(Mode::Off);
     for url in [
         format!("{PDNC}?actionType=add&phoneList={CLEAR}%7Ca%0A{LISTED}%7Cb"),
         format!("{PDNC}?actionType=add&phoneList={CLEAR},{CLEAR};{LISTED}&ignoreInvalid=1"),
@@ -187,11 +189,11 @@ async fn a_request_that_would_lose_an_opt_out_is_not_acknowledged() {
         format!("/vicidial/opt-out?number={CLEAR}&number={LISTED}"),
         format!("/vicidial/opt-out?number={CLEAR}&status=SALE&status=DNC"),
     ] {
-        assert_eq!(get(&rig, &url).await.0, 400, "{url}");
+        assert_eq!(get(&router, &url).await.0, 400, "{url}");
     }
-    assert!(rig.opt_outs().is_empty());
+    assert!(router.opt_outs().is_empty());
     for statuses in ["NI-STOP", "NI+STOP", "NI&statuses=STOP"] {
-        let response = get(&rig, &format!("/vicidial/opt-out?number={CLEAR}&status=STOP&statuses={statuses}")).await;
+        let response = get(&router, &format!("/vicidial/opt-out?number={CLEAR}&status=STOP&statuses={statuses}")).await;
         assert!([ok("ADDED"), ok("EXISTS")].contains(&response), "{statuses}");
     }
 }
@@ -199,16 +201,16 @@ async fn a_request_that_would_lose_an_opt_out_is_not_acknowledged() {
 #[tokio::test]
 async fn removal_needs_both_the_setting_and_a_key() {
     for (mode, allow_removal) in [(Mode::Required, false), (Mode::Off, true)] {
-        let rig = Rig::with(mode, |settings, _| settings.options.allow_removal = allow_removal);
-        let (key, _) = rig.key(Role::Admin).await;
-        assert_eq!(get(&rig, &format!("{PDNC}?loginId={key}&actionType=remove&phoneList={CLEAR}")).await.0, 403);
+        let router = TestRouter::with(mode, |settings, _| settings.options.allow_removal = allow_removal);
+        let (key, _) = router.create_key(Role::Admin).await;
+        assert_eq!(get(&router, &format!("{PDNC}?loginId={key}&actionType=remove&phoneList={CLEAR}")).await.0, 403);
     }
 }
 
 #[tokio::test]
 async fn only_a_do_not_call_disposition_is_an_opt_out() {
-    let rig = Rig::new(Mode::Off);
-    let dispo = async |query: &str| get(&rig, &format!("/vicidial/opt-out?{query}")).await;
+    let router = TestRouter::new(Mode::Off);
+    let dispo = async |query: &str| get(&router, &format!("/vicidial/opt-out?{query}")).await;
     assert_eq!(dispo(&format!("number={CLEAR}&status=SALE")).await, ok("IGNORED"));
     assert_eq!(dispo(&format!("number={CLEAR}&status=--A--dispoo--B--")).await.0, 400);
     assert_eq!(dispo(&format!("number={CLEAR}&status=DNC&agent=6666&lead=12&first_name=Ann&x")).await, ok("ADDED"));
@@ -216,50 +218,50 @@ async fn only_a_do_not_call_disposition_is_an_opt_out() {
         dispo("phone_number=2079460100&phone_code=44&status=NEW&dispo=stop&statuses=NI,STOP").await,
         ok("ADDED")
     );
-    assert_eq!(rig.opt_outs(), ["+12015550101", "+442079460100"]);
-    let entry = rig.integrations.entries(DEFAULT_TENANT_ID, number(CLEAR)).await.unwrap().remove(0);
+    assert_eq!(router.opt_outs(), ["+12015550101", "+442079460100"]);
+    let entry = router.integrations.active_opt_outs(DEFAULT_TENANT_ID, number(CLEAR)).await.unwrap().remove(0);
     assert_eq!([&entry.added_by, &entry.scope, &entry.metadata["lead"]], ["6666", "tenant", "12"]);
 }
 
 #[tokio::test]
-async fn a_repeated_opt_out_always_succeeds_and_one_that_is_not_durable_never_does() {
-    let (rig, url) = (Rig::new(Mode::Off), format!("/vicidial/opt-out?number={CLEAR}"));
-    assert_eq!(get(&rig, &url).await, ok("ADDED"));
+async fn duplicate_opt_out_succeeds_and_failed_write_returns_503() {
+    let (router, url) = (TestRouter::new(Mode::Off), format!("/vicidial/opt-out?number={CLEAR}"));
+    assert_eq!(get(&router, &url).await, ok("ADDED"));
     for _ in 0..70 {
-        assert_eq!(get(&rig, &url).await, ok("EXISTS"));
+        assert_eq!(get(&router, &url).await, ok("EXISTS"));
     }
-    assert_eq!(rig.opt_outs().len(), 1);
-    rig.fake.lose_queries();
-    assert_eq!(get(&rig, &format!("/vicidial/opt-out?number={UNKNOWN}")).await, ok("ADDED"));
-    rig.fake.answer_writes(Written::Fail);
-    assert_eq!(get(&rig, &format!("/vicidial/opt-out?number={LISTED}")).await.0, 503);
-    assert_eq!(get(&rig, &format!("{PDNC}?actionType=add&phoneList={LISTED}")).await.0, 503);
+    assert_eq!(router.opt_outs().len(), 1);
+    router.fake.lose_queries();
+    assert_eq!(get(&router, &format!("/vicidial/opt-out?number={UNKNOWN}")).await, ok("ADDED"));
+    router.fake.set_write_mode(WriteMode::Fail);
+    assert_eq!(get(&router, &format!("/vicidial/opt-out?number={LISTED}")).await.0, 503);
+    assert_eq!(get(&router, &format!("{PDNC}?actionType=add&phoneList={LISTED}")).await.0, 503);
 }
 
 #[tokio::test]
 async fn a_web_page_cannot_write_by_get() {
-    let rig = Rig::new(Mode::Off);
+    let router = TestRouter::new(Mode::Off);
     for url in [format!("/vicidial/opt-out?number={CLEAR}"), format!("{PDNC}?actionType=add&phoneList={CLEAR}")] {
         for headers in [
             vec![("sec-fetch-site", "cross-site")],
             vec![("origin", "https://other.example")],
             vec![("user-agent", "Mozilla/5.0"), ("accept-language", "en")],
         ] {
-            assert_eq!(send(&rig, "GET", &url, &headers, "").await.0, 403, "{headers:?}");
+            assert_eq!(send(&router, "GET", &url, &headers, "").await.0, 403, "{headers:?}");
         }
-        assert_eq!(send(&rig, "HEAD", &url, &[], "").await.0, 405);
+        assert_eq!(send(&router, "HEAD", &url, &[], "").await.0, 405);
     }
-    assert!(rig.opt_outs().is_empty());
+    assert!(router.opt_outs().is_empty());
 }
 
 #[tokio::test]
 async fn the_console_sees_the_listeners_and_each_reply() {
-    let rig = Rig::new(Mode::Required);
-    let (key, _) = rig.key(Role::Admin).await;
+    let router = TestRouter::new(Mode::Required);
+    let (key, _) = router.create_key(Role::Admin).await;
     let read = async |uri: &str| {
-        serde_json::from_str::<Value>(&send(&rig, "GET", uri, &[("x-api-key", &key)], "").await.1).unwrap()
+        serde_json::from_str::<Value>(&send(&router, "GET", uri, &[("x-api-key", &key)], "").await.1).unwrap()
     };
-    assert_eq!(get(&rig, "/integrations/status").await.0, 401);
+    assert_eq!(get(&router, "/integrations/status").await.0, 401);
     let status = read("/integrations/status").await;
     assert_eq!([&status["resp"], &status["needs_key"]], [&Value::Null, &json!(true)]);
     let test = read(&format!("/integrations/test?number={LISTED}")).await;

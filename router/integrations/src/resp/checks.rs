@@ -7,69 +7,69 @@ use dnc_wire::{Outcome, dialed};
 
 use super::session::Session;
 use crate::RespOptions;
-use crate::refusal::Refusal;
+use crate::error::AdapterError;
 
-/// Stands in for an argument that cannot be checked.
+/// Placeholder for an argument that cannot be checked.
 const NOT_A_NUMBER: u64 = 0;
 
 /// Consecutive checks that are waiting for their lookup.
 #[derive(Default)]
-pub struct Checks {
-    commands: Vec<(Shape, usize)>,
+pub struct PendingChecks {
+    commands: Vec<(ReplyShape, usize)>,
     /// The numbers of all commands, and their results.
     digits: Vec<u64>,
     outcomes: Vec<Outcome>,
-    /// A mistake in a command, for the log.
-    mistake: Option<&'static str>,
+    /// The latest usage error in a command, for the log.
+    usage_error: Option<&'static str>,
 }
 
 /// The form of a command's reply.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Shape {
+enum ReplyShape {
     Member,
     Members,
-    Word,
-    Words,
+    Verdict,
+    Verdicts,
     Count,
 }
 
-const SHAPES: [(&str, Shape); 8] = [
-    ("SISMEMBER", Shape::Member),
-    ("SMISMEMBER", Shape::Members),
-    ("GET", Shape::Word),
-    ("MGET", Shape::Words),
-    ("EXISTS", Shape::Count),
-    ("HEXISTS", Shape::Member),
-    ("BF.EXISTS", Shape::Member),
-    ("BF.MEXISTS", Shape::Members),
+const CHECK_COMMANDS: [(&str, ReplyShape); 8] = [
+    ("SISMEMBER", ReplyShape::Member),
+    ("SMISMEMBER", ReplyShape::Members),
+    ("GET", ReplyShape::Verdict),
+    ("MGET", ReplyShape::Verdicts),
+    ("EXISTS", ReplyShape::Count),
+    ("HEXISTS", ReplyShape::Member),
+    ("BF.EXISTS", ReplyShape::Member),
+    ("BF.MEXISTS", ReplyShape::Members),
 ];
 
-impl Checks {
+impl PendingChecks {
     pub fn is_empty(&self) -> bool {
         self.commands.is_empty()
     }
 
-    /// Adds a command if it is a check.
+    /// Queues `command` if it is a check, and returns whether it is.
     pub fn add(&mut self, command: Command<'_>, options: &RespOptions) -> bool {
-        let Some(&(_, shape)) = SHAPES.iter().find(|(name, _)| command.is(name)) else { return false };
-        let mut words = command.words();
-        words.next();
-        let set = matches!(shape, Shape::Member | Shape::Members).then(|| words.next().unwrap_or_default());
-        let (count, packed) = (words.len(), |text| dialed::packed(text, &options.dial_prefixes));
-        if count == 0 || (count > 1 && matches!(shape, Shape::Member | Shape::Word)) {
-            self.mistake = Some("a check has the wrong number of arguments");
+        let Some(&(_, shape)) = CHECK_COMMANDS.iter().find(|(name, _)| command.is(name)) else { return false };
+        let mut args = command.words();
+        args.next();
+        let set = matches!(shape, ReplyShape::Member | ReplyShape::Members).then(|| args.next().unwrap_or_default());
+        let (count, packed) = (args.len(), |text| dialed::packed(text, &options.dial_prefixes));
+        if count == 0 || (count > 1 && matches!(shape, ReplyShape::Member | ReplyShape::Verdict)) {
+            self.usage_error = Some("a check has the wrong number of arguments");
             self.digits.push(NOT_A_NUMBER);
             self.commands.push((shape, 1));
             return true;
         }
         match set {
-            Some(set) if is_set(set, options) => self.digits.extend(words.map(packed)),
+            Some(set) if is_dnc_set(set, options) => self.digits.extend(args.map(packed)),
             // Another name may be another tenant's list.
             Some(_) => {
-                self.mistake = Some("a check names a set that is not in resp.sets");
-                self.digits.extend(words.map(|_| NOT_A_NUMBER));
+                self.usage_error = Some("a check names a set that is not in resp.sets");
+                self.digits.extend(args.map(|_| NOT_A_NUMBER));
             }
-            None => self.digits.extend(words.map(|key| packed(without_set(key, options)))),
+            None => self.digits.extend(args.map(|key| packed(strip_set_prefix(key, options)))),
         }
         self.commands.push((shape, count));
         true
@@ -77,11 +77,11 @@ impl Checks {
 
     /// Checks all numbers, and writes the replies.
     pub async fn run(&mut self, session: &Session, replies: &mut Replies) {
-        if let Some(mistake) = self.mistake.take() {
-            session.integrations.failures().record(Api::Resp, &Refusal::invalid(mistake));
+        if let Some(usage_error) = self.usage_error.take() {
+            session.integrations.failures().record(Api::Resp, &AdapterError::invalid(usage_error));
         }
-        if let Err(refusal) = self.look_up(session).await {
-            session.integrations.failures().record(Api::Resp, &refusal);
+        if let Err(error) = self.look_up(session).await {
+            session.integrations.failures().record(Api::Resp, &error);
         }
         self.outcomes.resize(self.digits.len(), Outcome::Unknown);
         let mut rest = self.outcomes.as_slice();
@@ -89,14 +89,16 @@ impl Checks {
             let outcomes;
             (outcomes, rest) = rest.split_at(count);
             let blocked = outcomes.iter().map(|outcome| *outcome != Outcome::Clear);
-            if matches!(shape, Shape::Members | Shape::Words) {
+            if matches!(shape, ReplyShape::Members | ReplyShape::Verdicts) {
                 replies.array(count);
             }
             match shape {
-                Shape::Member | Shape::Members => blocked.for_each(|is_blocked| replies.flag(is_blocked)),
+                ReplyShape::Member | ReplyShape::Members => blocked.for_each(|is_blocked| replies.flag(is_blocked)),
                 // Bulk strings, because Kamailio reads a simple string as null.
-                Shape::Word | Shape::Words => outcomes.iter().for_each(|outcome| replies.bulk(outcome.as_str())),
-                Shape::Count => replies.integer(blocked.filter(|is_blocked| *is_blocked).count()),
+                ReplyShape::Verdict | ReplyShape::Verdicts => {
+                    outcomes.iter().for_each(|outcome| replies.bulk(outcome.as_str()))
+                }
+                ReplyShape::Count => replies.integer(blocked.filter(|is_blocked| *is_blocked).count()),
             }
         }
         self.digits.clear();
@@ -104,10 +106,10 @@ impl Checks {
     }
 
     /// Adds the outcomes in order. After a failure, some are missing.
-    async fn look_up(&mut self, session: &Session) -> Result<(), Refusal> {
+    async fn look_up(&mut self, session: &Session) -> Result<(), AdapterError> {
         let context = session.integrations.admit_call(session.client())?.context(session.call_details())?;
         if let [digits] = self.digits[..]
-            && let Ok(number) = PhoneNumber::asked(digits)
+            && let Ok(number) = PhoneNumber::from_u64_strict(digits)
         {
             self.outcomes.push(context.check(number).await?.verdict().into());
             return Ok(());
@@ -115,11 +117,12 @@ impl Checks {
         for digits in self.digits.chunks(session.integrations.settings().max_packed) {
             // Boxed, so that single checks do not pay for the size of this future.
             let result = Box::pin(context.check_packed("numbers", digits)).await?;
-            let distinct: Vec<Outcome> = result.judgements.distinct().iter().map(|it| it.verdict().into()).collect();
-            let (mut valid, mut done) = (result.judgements.places().map(|place| distinct[place]), 0);
+            let distinct: Vec<Outcome> =
+                result.evaluations.distinct().iter().map(|evaluation| evaluation.verdict().into()).collect();
+            let (mut valid, mut filled) = (result.evaluations.indices().map(|index| distinct[index]), 0);
             for (position, _) in &result.errors {
-                self.outcomes.extend(valid.by_ref().take(position - done).chain([Outcome::Invalid]));
-                done = position + 1;
+                self.outcomes.extend(valid.by_ref().take(position - filled).chain([Outcome::Invalid]));
+                filled = position + 1;
             }
             self.outcomes.extend(valid);
         }
@@ -127,12 +130,12 @@ impl Checks {
     }
 }
 
-pub fn is_set(name: &[u8], options: &RespOptions) -> bool {
+pub fn is_dnc_set(name: &[u8], options: &RespOptions) -> bool {
     options.sets.iter().any(|set| set.as_bytes() == name)
 }
 
 /// The number in a key such as `dnc:2015550100`. With any other prefix, the key is not a number.
-fn without_set<'a>(key: &'a [u8], options: &RespOptions) -> &'a [u8] {
+fn strip_set_prefix<'a>(key: &'a [u8], options: &RespOptions) -> &'a [u8] {
     let numbers = options.sets.iter().filter_map(|set| key.strip_prefix(set.as_bytes())?.strip_prefix(b":"));
     numbers.min_by_key(|number| number.len()).unwrap_or(key)
 }

@@ -1,4 +1,5 @@
-//! One connection: reading commands, transactions, and one write for all the replies to what was read.
+//! Serves one Redis connection: reads commands, handles transactions, and sends all replies to one read in a single
+//! write.
 
 use std::io;
 use std::pin::pin;
@@ -9,36 +10,36 @@ use dnc_wire::resp::{Command, MAX_COMMAND_BYTES, Parser, ProtocolError, Replies}
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::checks::Checks;
+use super::checks::PendingChecks;
 use super::session::Session;
 use crate::Integrations;
-use crate::admission::{ANONYMOUS, LOGIN, MemoryLease, TRANSFER_LIMIT};
-use crate::refusal::Refusal;
+use crate::admission::{ANONYMOUS, LOGIN, MemoryLease, TRANSFER_TIMEOUT};
+use crate::error::AdapterError;
 
-/// The first size of the input buffer, and the most input or output that a connection holds without a [`MemoryLease`].
-const FIRST_BYTES: usize = 4 << 10;
-const FREE_BYTES: usize = 64 << 10;
+/// The initial size of the input buffer. `MAX_UNLEASED_BYTES` is the most input or output that a connection buffers
+/// without a [`MemoryLease`].
+const INITIAL_BUFFER_BYTES: usize = 4 << 10;
+const MAX_UNLEASED_BYTES: usize = 64 << 10;
 
 pub struct Connection<S> {
     socket: S,
     session: Session,
-    checks: Checks,
+    checks: PendingChecks,
     replies: Replies,
     /// The commands since `MULTI`, as they were sent, and their count.
     transaction: Option<(Vec<u8>, usize)>,
     lease: MemoryLease,
 }
 
-/// Why a connection ends.
-enum End {
+enum CloseReason {
     Quit,
-    Refused(Refusal),
+    Rejected(AdapterError),
     Io(io::Error),
 }
 
-impl From<ProtocolError> for End {
-    fn from(why: ProtocolError) -> Self {
-        Self::Refused(Refusal::invalid(format!("Protocol error: {why}")))
+impl From<ProtocolError> for CloseReason {
+    fn from(error: ProtocolError) -> Self {
+        Self::Rejected(AdapterError::invalid(format!("Protocol error: {error}")))
     }
 }
 
@@ -47,7 +48,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         Self {
             socket,
             session: Session::new(integrations, peer),
-            checks: Checks::default(),
+            checks: PendingChecks::default(),
             replies: Replies::default(),
             transaction: None,
             lease: MemoryLease::default(),
@@ -55,58 +56,62 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     }
 
     pub async fn serve(mut self) -> io::Result<()> {
-        match self.converse().await {
-            Ok(()) | Err(End::Quit) => {}
-            Err(End::Io(error)) => return Err(error),
-            Err(End::Refused(refusal)) => {
+        match self.process_commands().await {
+            Ok(()) | Err(CloseReason::Quit) => {}
+            Err(CloseReason::Io(error)) => return Err(error),
+            Err(CloseReason::Rejected(error)) => {
                 self.run_checks().await;
-                self.session.integrations.failures().record(Api::Resp, &refusal);
-                self.replies.error("ERR", &refusal.message);
+                self.session.integrations.failures().record(Api::Resp, &error);
+                self.replies.error("ERR", &error.message);
             }
         }
-        self.send().await?;
-        timeout(TRANSFER_LIMIT, self.socket.shutdown()).await?
+        self.flush_replies().await?;
+        timeout(TRANSFER_TIMEOUT, self.socket.shutdown()).await?
     }
 
-    async fn converse(&mut self) -> Result<(), End> {
+    async fn process_commands(&mut self) -> Result<(), CloseReason> {
         let mut stopped = pin!(self.session.integrations.services().stop.child_token().cancelled_owned());
-        let (mut input, mut parser, mut deadline) = (Vec::with_capacity(FIRST_BYTES), Parser::default(), None);
+        let (mut input, mut parser, mut deadline) = (Vec::with_capacity(INITIAL_BUFFER_BYTES), Parser::default(), None);
         loop {
             let reading = self.socket.read_buf(&mut input);
-            let late = |_| End::Refused(Refusal::invalid("timed out waiting for the rest of a command or transaction"));
+            let timed_out = |_| {
+                CloseReason::Rejected(AdapterError::invalid(
+                    "timed out waiting for the rest of a command or transaction",
+                ))
+            };
             let read = match deadline {
-                Some(deadline) => timeout_at(deadline, reading).await.map_err(late)?,
+                Some(deadline) => timeout_at(deadline, reading).await.map_err(timed_out)?,
                 None => tokio::select! {
                     biased;
                     read = reading => read,
                     () = &mut stopped => return Ok(()),
                 },
             };
-            if read.map_err(End::Io)? == 0 {
+            if read.map_err(CloseReason::Io)? == 0 {
                 return Ok(());
             }
-            let (was_full, mut used) = (input.len() == input.capacity(), 0);
-            while let Some(command) = parser.parse(&input[used..])? {
-                used += command.bytes.len();
+            let (was_full, mut consumed) = (input.len() == input.capacity(), 0);
+            while let Some(command) = parser.parse(&input[consumed..])? {
+                consumed += command.bytes.len();
                 // Most commands are checks, and need no future.
                 if self.transaction.is_some() || !self.add_check(command) {
                     Box::pin(self.handle(command)).await?;
                 }
             }
             self.run_checks().await;
-            self.send().await.map_err(End::Io)?;
-            input.drain(..used);
-            if was_full && (input.capacity() < FREE_BYTES || used == 0) {
-                Box::pin(self.cover(2 * input.capacity())).await?;
+            self.flush_replies().await.map_err(CloseReason::Io)?;
+            input.drain(..consumed);
+            if was_full && (input.capacity() < MAX_UNLEASED_BYTES || consumed == 0) {
+                Box::pin(self.reserve(2 * input.capacity())).await?;
                 input.reserve_exact(2 * input.capacity() - input.len());
             } else if self.lease.is_held() && input.is_empty() && self.transaction.is_none() {
-                (input, parser) = (Vec::with_capacity(FREE_BYTES), Parser::default());
+                (input, parser) = (Vec::with_capacity(MAX_UNLEASED_BYTES), Parser::default());
                 (self.checks, self.replies.bytes, self.lease) = Default::default();
             }
             // An idle connection may stay open. One that holds a partial command or a lease must make progress.
             let is_waiting = !input.is_empty() || self.lease.is_held();
-            deadline =
-                is_waiting.then(|| deadline.filter(|_| used == 0).unwrap_or_else(|| Instant::now() + TRANSFER_LIMIT));
+            deadline = is_waiting
+                .then(|| deadline.filter(|_| consumed == 0).unwrap_or_else(|| Instant::now() + TRANSFER_TIMEOUT));
         }
     }
 
@@ -121,16 +126,18 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     }
 
     /// Handles a command that is not a check, or is part of a transaction. Transactions only group replies: they are not atomic.
-    async fn handle(&mut self, command: Command<'_>) -> Result<(), End> {
+    async fn handle(&mut self, command: Command<'_>) -> Result<(), CloseReason> {
         self.run_checks().await;
         let name = command.words().next().unwrap_or_default().to_ascii_uppercase();
         match (name.as_slice(), self.transaction.take()) {
             (_, transaction) if command.words().len() == 0 => self.transaction = transaction,
             // A web page can make a browser send an HTTP request here, with commands in its body.
-            (b"POST" | b"HOST:", _) => return Err(End::Refused(Refusal::invalid("this port does not serve HTTP"))),
+            (b"POST" | b"HOST:", _) => {
+                return Err(CloseReason::Rejected(AdapterError::invalid("this port does not serve HTTP")));
+            }
             (b"QUIT", _) => {
                 self.replies.status("OK");
-                return Err(End::Quit);
+                return Err(CloseReason::Quit);
             }
             (b"RESET", _) => {
                 self.session.reset();
@@ -148,7 +155,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 if bytes > MAX_COMMAND_BYTES {
                     return Err(ProtocolError::TooLarge.into());
                 }
-                self.cover(bytes).await?;
+                self.reserve(bytes).await?;
                 queued.extend_from_slice(command.bytes);
                 self.transaction = Some((queued, count + 1));
                 self.replies.status("QUEUED");
@@ -158,7 +165,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         Ok(())
     }
 
-    async fn execute_all(&mut self, mut queued: &[u8], count: usize) -> Result<(), End> {
+    async fn execute_all(&mut self, mut queued: &[u8], count: usize) -> Result<(), CloseReason> {
         self.replies.array(count);
         let mut parser = Parser::default();
         while let Some(command) = parser.parse(queued)? {
@@ -171,32 +178,32 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         Ok(())
     }
 
-    async fn execute(&mut self, command: Command<'_>) -> Result<(), End> {
+    async fn execute(&mut self, command: Command<'_>) -> Result<(), CloseReason> {
         // Earlier replies do not wait for a write, which can take seconds.
-        if command.is("SADD") || self.replies.bytes.len() > FREE_BYTES {
-            self.send().await.map_err(End::Io)?;
+        if command.is("SADD") || self.replies.bytes.len() > MAX_UNLEASED_BYTES {
+            self.flush_replies().await.map_err(CloseReason::Io)?;
         }
         self.session.execute(command, &mut self.replies).await;
         Ok(())
     }
 
-    /// Reserves memory for a buffer of this size, if it is a large one.
-    async fn cover(&mut self, bytes: usize) -> Result<(), End> {
+    /// Reserves memory for a buffer of `bytes`, if that exceeds `MAX_UNLEASED_BYTES`.
+    async fn reserve(&mut self, bytes: usize) -> Result<(), CloseReason> {
         if bytes > MAX_COMMAND_BYTES {
             return Err(ProtocolError::TooLarge.into());
         }
-        if bytes <= FREE_BYTES {
+        if bytes <= MAX_UNLEASED_BYTES {
             return Ok(());
         }
         let (integrations, client) = (&self.session.integrations, self.session.client());
-        if self.session.is_logged_in && self.lease.cover(integrations, client, &LOGIN, bytes).await.is_ok() {
+        if self.session.is_logged_in && self.lease.reserve(integrations, client, &LOGIN, bytes).await.is_ok() {
             return Ok(());
         }
         // Without a valid key, the checks still get their replies.
-        self.lease.cover(integrations, client, &ANONYMOUS, bytes).await.map_err(End::Refused)
+        self.lease.reserve(integrations, client, &ANONYMOUS, bytes).await.map_err(CloseReason::Rejected)
     }
 
-    async fn send(&mut self) -> io::Result<()> {
+    async fn flush_replies(&mut self) -> io::Result<()> {
         if self.replies.bytes.is_empty() {
             return Ok(());
         }
@@ -204,7 +211,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             self.socket.write_all(&self.replies.bytes).await?;
             self.socket.flush().await
         };
-        timeout(TRANSFER_LIMIT, sending).await??;
+        timeout(TRANSFER_TIMEOUT, sending).await??;
         self.replies.bytes.clear();
         Ok(())
     }

@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
-use dnc_core::failure::Kind;
+use dnc_core::failure::FailureKind;
 use dnc_optouts::suppress::Addition;
 use dnc_pipeline::{Api, CallDetails, Peer, Rejection};
 use dnc_wire::resp::{Command, Replies};
 use dnc_wire::{Outcome, dialed};
 
-use super::checks::is_set;
+use super::checks::is_dnc_set;
 use crate::Integrations;
-use crate::admission::{Client, LOGIN, shortened};
-use crate::refusal::Refusal;
+use crate::admission::{Client, LOGIN, truncate_id};
+use crate::error::AdapterError;
 
 const SOURCE: &str = "Redis protocol";
 /// Clients choose their features by this version. `SMISMEMBER` needs 6.2.
@@ -20,14 +20,14 @@ const REDIS_VERSION: &str = "7.0.0";
 const DEFAULT_USER: &[u8] = b"default";
 /// Longer than any key or token.
 const MAX_LOGIN_BYTES: usize = 16 << 10;
-/// More than any of these commands has.
-const MAX_WORDS: usize = 8;
+/// More arguments than any locally executed command takes.
+const MAX_ARGS: usize = 8;
 
-/// Who is on a connection.
+/// The client identity of one connection.
 pub struct Session {
     pub integrations: Integrations,
     peer: Arc<Peer>,
-    /// One for the connection, because an ID for each command would cost more than parsing it.
+    /// Shared by all commands of the connection, because generating an ID would cost more than parsing a command.
     request_id: String,
     /// The last login, even if it failed: checks must not continue under an earlier one.
     credential: Option<Vec<u8>>,
@@ -42,7 +42,7 @@ impl Session {
         Self { integrations, peer, request_id, credential: None, tenant: None, is_logged_in, name: String::new() }
     }
 
-    /// The session as it is on a new connection.
+    /// Restores the state of a new connection.
     pub fn reset(&mut self) {
         *self = Self::new(self.integrations.clone(), Arc::clone(&self.peer));
     }
@@ -59,19 +59,27 @@ impl Session {
     /// Runs a command and writes its reply.
     pub async fn execute(&mut self, command: Command<'_>, replies: &mut Replies) {
         let result = match command.is("SADD") {
-            true => self.add(command).await.map(|added| replies.integer(added)).map_err(|why| (code(why.kind), why)),
+            true => self
+                .add(command)
+                .await
+                .map(|added| replies.integer(added))
+                .map_err(|error| (error_code(error.kind), error)),
             false => self.execute_locally(command, replies),
         };
-        if let Err((code, refusal)) = result {
-            self.integrations.failures().record(Api::Resp, &refusal);
-            replies.error(code, &refusal.message);
+        if let Err((code, error)) = result {
+            self.integrations.failures().record(Api::Resp, &error);
+            replies.error(code, &error.message);
         }
     }
 
-    fn execute_locally(&mut self, command: Command<'_>, replies: &mut Replies) -> Result<(), (&'static str, Refusal)> {
-        let words: Vec<&[u8]> = command.words().take(MAX_WORDS).collect();
-        let Some((name, arguments)) = words.split_first() else { return Ok(()) };
-        let is = |word: &[u8], expected: &str| word.eq_ignore_ascii_case(expected.as_bytes());
+    fn execute_locally(
+        &mut self,
+        command: Command<'_>,
+        replies: &mut Replies,
+    ) -> Result<(), (&'static str, AdapterError)> {
+        let args: Vec<&[u8]> = command.words().take(MAX_ARGS).collect();
+        let Some((name, arguments)) = args.split_first() else { return Ok(()) };
+        let equals = |arg: &[u8], expected: &str| arg.eq_ignore_ascii_case(expected.as_bytes());
         match (name.to_ascii_uppercase().as_slice(), arguments) {
             (b"PING", []) => replies.status("PONG"),
             (b"PING" | b"ECHO", [text]) => replies.bulk(text),
@@ -79,12 +87,12 @@ impl Session {
             (b"AUTH", [user, key]) => self.log_in(user, key).map(|()| replies.status("OK"))?,
             (b"HELLO", _) => self.hello(arguments, replies)?,
             (b"SELECT", [_]) => replies.status("OK"),
-            (b"CLIENT", [action, name]) if is(action, "SETNAME") => {
-                self.name = shortened(&String::from_utf8_lossy(name));
+            (b"CLIENT", [action, name]) if equals(action, "SETNAME") => {
+                self.name = truncate_id(&String::from_utf8_lossy(name));
                 replies.status("OK");
             }
-            (b"CLIENT", [action, _, _]) if is(action, "SETINFO") => replies.status("OK"),
-            (b"CONFIG", [action, ..]) if is(action, "GET") => replies.map(0),
+            (b"CLIENT", [action, _, _]) if equals(action, "SETINFO") => replies.status("OK"),
+            (b"CONFIG", [action, ..]) if equals(action, "GET") => replies.map(0),
             (b"COMMAND", _) => replies.array(0),
             (b"INFO", _) => replies.bulk(format!(
                 "# Server\r\nredis_version:{REDIS_VERSION}\r\nredis_mode:standalone\r\ndnc_version:{}\r\n\r\n\
@@ -95,33 +103,34 @@ impl Session {
             (b"CLIENT" | b"CLUSTER" | b"JSON.DEBUG", _) => replies.error("ERR", "unknown subcommand"),
             (b"SREM" | b"SPOP" | b"SMOVE" | b"DEL" | b"UNLINK" | b"RENAME" | b"EXPIRE" | b"FLUSHDB" | b"FLUSHALL", _) => {
                 let message = "opt-outs cannot be removed through the Redis protocol; use `dnc suppress remove`";
-                return Err(("NOPERM", Refusal::new(Kind::Forbidden, message)));
+                return Err(("NOPERM", AdapterError::new(FailureKind::Forbidden, message)));
             }
             _ => {
                 let message = "unknown command or wrong number of arguments; use SISMEMBER, SMISMEMBER, GET or SADD";
-                return Err(("ERR", Refusal::invalid(message)));
+                return Err(("ERR", AdapterError::invalid(message)));
             }
         }
         Ok(())
     }
 
-    /// The user names the tenant. Each later request is authenticated again, so a login that cannot be verified now is accepted.
-    fn log_in(&mut self, user: &[u8], key: &[u8]) -> Result<(), (&'static str, Refusal)> {
-        let bounded = |text: &[u8]| text[..text.len().min(MAX_LOGIN_BYTES)].to_vec();
-        self.credential = Some(bounded(key));
-        self.tenant = (user != DEFAULT_USER && !user.is_empty()).then(|| bounded(user));
+    /// `user` is the tenant name. Every later request is authenticated again, so a login that cannot be verified right
+    /// now is accepted.
+    fn log_in(&mut self, user: &[u8], key: &[u8]) -> Result<(), (&'static str, AdapterError)> {
+        let truncate = |text: &[u8]| text[..text.len().min(MAX_LOGIN_BYTES)].to_vec();
+        self.credential = Some(truncate(key));
+        self.tenant = (user != DEFAULT_USER && !user.is_empty()).then(|| truncate(user));
         let ticket = self.integrations.admit(self.client(), &LOGIN);
         let result = ticket.and_then(|ticket| Ok(ticket.tenant().map_err(Rejection::from)?));
-        let refusal = result.err().filter(|refusal| refusal.outcome == Outcome::Error);
-        self.is_logged_in = refusal.is_none();
-        refusal.map_or(Ok(()), |refusal| Err(("WRONGPASS", refusal)))
+        let error = result.err().filter(|error| error.outcome == Outcome::Error);
+        self.is_logged_in = error.is_none();
+        error.map_or(Ok(()), |error| Err(("WRONGPASS", error)))
     }
 
-    fn hello(&mut self, arguments: &[&[u8]], replies: &mut Replies) -> Result<(), (&'static str, Refusal)> {
+    fn hello(&mut self, arguments: &[&[u8]], replies: &mut Replies) -> Result<(), (&'static str, AdapterError)> {
         let (is_resp3, mut options) = match arguments {
             [] => (replies.is_resp3, arguments),
             [version @ (b"2" | b"3"), options @ ..] => (*version == b"3", options),
-            _ => return Err(("NOPROTO", Refusal::invalid("unsupported protocol version; use 2 or 3"))),
+            _ => return Err(("NOPROTO", AdapterError::invalid("unsupported protocol version; use 2 or 3"))),
         };
         loop {
             options = match options {
@@ -131,53 +140,53 @@ impl Session {
                     rest
                 }
                 [option, name, rest @ ..] if option.eq_ignore_ascii_case(b"SETNAME") => {
-                    self.name = shortened(&String::from_utf8_lossy(name));
+                    self.name = truncate_id(&String::from_utf8_lossy(name));
                     rest
                 }
-                _ => return Err(("ERR", Refusal::invalid("syntax error in HELLO"))),
+                _ => return Err(("ERR", AdapterError::invalid("syntax error in HELLO"))),
             };
         }
         replies.is_resp3 = is_resp3;
         replies.map(7);
-        ["server", "redis", "version", REDIS_VERSION, "proto"].into_iter().for_each(|word| replies.bulk(word));
+        ["server", "redis", "version", REDIS_VERSION, "proto"].into_iter().for_each(|arg| replies.bulk(arg));
         replies.integer(if is_resp3 { 3 } else { 2 });
         replies.bulk("id");
         replies.integer(1);
-        ["mode", "standalone", "role", "master", "modules"].into_iter().for_each(|word| replies.bulk(word));
+        ["mode", "standalone", "role", "master", "modules"].into_iter().for_each(|arg| replies.bulk(arg));
         replies.array(0);
         Ok(())
     }
 
     /// `SADD`. An invalid number does not keep the others from being stored, but the reply is an error.
-    async fn add(&self, command: Command<'_>) -> Result<usize, Refusal> {
-        let (options, mut words) = (&self.integrations.settings().resp, command.words().skip(1));
-        if !words.next().is_some_and(|set| is_set(set, options)) || words.len() == 0 {
-            return Err(Refusal::invalid("SADD needs a set that is in resp.sets, and at least one number"));
+    async fn add(&self, command: Command<'_>) -> Result<usize, AdapterError> {
+        let (options, mut args) = (&self.integrations.settings().resp, command.words().skip(1));
+        if !args.next().is_some_and(|set| is_dnc_set(set, options)) || args.len() == 0 {
+            return Err(AdapterError::invalid("SADD needs a set that is in resp.sets, and at least one number"));
         }
-        let ticket = self.integrations.admit_opt_outs(self.client(), words.len()).await?;
+        let ticket = self.integrations.admit_opt_outs(self.client(), args.len()).await?;
         let parsed: Vec<_> =
-            words.map(|text| dialed::parse(&String::from_utf8_lossy(text), &options.dial_prefixes)).collect();
+            args.map(|text| dialed::parse(&String::from_utf8_lossy(text), &options.dial_prefixes)).collect();
         let key = ticket.session().map_or(SOURCE, |session| session.name());
         let details = Addition {
             reason: "do-not-call request".into(),
-            added_by: shortened(if self.name.trim().is_empty() { key } else { &self.name }),
+            added_by: truncate_id(if self.name.trim().is_empty() { key } else { &self.name }),
             source: SOURCE.into(),
             ..Addition::default()
         };
         let added = self.integrations.opt_out(ticket, parsed.iter().flatten().copied().collect(), details).await?;
         match parsed.iter().zip(1..).find_map(|(number, position)| Some((number.err()?, position))) {
             None => Ok(added),
-            Some((why, position)) => Err(Refusal::invalid(format!(
-                "member {position} is not a valid number ({why}); only the valid members were added"
+            Some((error, position)) => Err(AdapterError::invalid(format!(
+                "member {position} is not a valid number ({error}); only the valid members were added"
             ))),
         }
     }
 }
 
-fn code(kind: Kind) -> &'static str {
+fn error_code(kind: FailureKind) -> &'static str {
     match kind {
-        Kind::Unauthenticated => "NOAUTH",
-        Kind::Forbidden => "NOPERM",
+        FailureKind::Unauthenticated => "NOAUTH",
+        FailureKind::Forbidden => "NOPERM",
         _ => "ERR",
     }
 }

@@ -1,7 +1,9 @@
-//! A stateless SIP redirect server, for SBCs and carriers that ask before they route a call.
+//! A stateless SIP redirect server, which session border controllers (SBCs) and carriers query before they route a
+//! call.
 //!
-//! An INVITE gets one final response: 302 if the number is CLEAR, and otherwise 603, the only code after which every SBC stops trying
-//! other routes. A source that is not a configured peer gets nothing. `udp` and `stream` are the transports; start at [`SipServer`].
+//! An INVITE gets one final response: 302 if the number is CLEAR, and otherwise 603, the only code after which every
+//! SBC stops trying other routes. A source that is not a configured peer gets no response. `udp` and `stream` are the
+//! transports; start at [`SipServer`].
 
 mod peers;
 mod stream;
@@ -18,7 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_core::policy::Mode;
-use dnc_keyring::api_key::BadAdminKey;
+use dnc_keyring::api_key::ApiKeyFileError;
 use dnc_pipeline::{Api, CallDetails, Peer, Ticket};
 use dnc_proto::v1::CallOptions;
 use dnc_wire::sip::{Method, Request, Response};
@@ -28,8 +30,8 @@ use xxhash_rust::xxh3::xxh3_128_with_seed;
 
 use self::peers::{Peers, SipPeer};
 use self::tls::TlsFiles;
-use crate::admission::{Client, shortened};
-use crate::refusal::Refusal;
+use crate::admission::{Client, truncate_id};
+use crate::error::AdapterError;
 use crate::{Integrations, SipOptions, SipSockets};
 
 pub const REDIRECT: u16 = 302;
@@ -42,15 +44,15 @@ pub struct SipServer {
     tls: Option<(TcpListener, TlsFiles)>,
 }
 
-/// Settings with which the SIP server cannot start.
+/// A configuration error that prevents the SIP server from starting.
 #[derive(Debug, thiserror::Error)]
-pub enum BadSipSettings {
+pub enum SipSettingsError {
     /// A peer's settings are wrong.
     #[error("sip.peers.{0}: {1}")]
     Peer(String, String),
     /// A peer's key cannot be read.
     #[error("sip.peers.{0}.key_file")]
-    Key(String, #[source] BadAdminKey),
+    Key(String, #[source] ApiKeyFileError),
     /// No switch would get a response.
     #[error(
         "the SIP listener needs sip.peers: the addresses or certificates of your switches, and their keys if \
@@ -65,7 +67,7 @@ pub enum BadSipSettings {
     Tls(PathBuf, String),
 }
 
-/// What the transports share.
+/// State shared by the transports.
 struct Server {
     integrations: Integrations,
     peers: Peers,
@@ -73,53 +75,54 @@ struct Server {
     seed: u64,
 }
 
-/// A request from a peer.
-struct Dip {
+/// A SIP request and the peer that sent it.
+struct PeerRequest {
     request: Request,
     peer: Arc<SipPeer>,
     source: SocketAddr,
-    /// The same for each retransmission.
+    /// The transaction ID, which is the same for each retransmission.
     id: u128,
 }
 
 impl SipServer {
-    /// Validates the settings, and reads the keys and certificates. Returns `None` if no listener is on.
+    /// Validates the settings, and reads the keys and certificates. Returns `None` if no listener is enabled.
     pub fn load(
         options: &SipOptions,
         sockets: Option<SipSockets>,
         tls: Option<TcpListener>,
         needs_key: bool,
-    ) -> Result<Option<Self>, BadSipSettings> {
+    ) -> Result<Option<Self>, SipSettingsError> {
         let listeners: Vec<_> = sockets.iter().map(|sockets| &sockets.tcp).chain(&tls).collect();
         if listeners.is_empty() {
             return Ok(None);
         }
-        let is_local =
-            |listener: &&TcpListener| listener.local_addr().is_ok_and(|at| at.ip().to_canonical().is_loopback());
+        let is_local = |listener: &&TcpListener| {
+            listener.local_addr().is_ok_and(|address| address.ip().to_canonical().is_loopback())
+        };
         if options.peers.is_empty() && (needs_key || !listeners.iter().all(is_local)) {
-            return Err(BadSipSettings::NoPeers);
+            return Err(SipSettingsError::NoPeers);
         }
         let peers = Peers::load(options, needs_key)?;
         let tls = tls.map(|listener| TlsFiles::load(options).map(|files| (listener, files))).transpose()?;
         Ok(Some(Self { peers, sockets, tls }))
     }
 
-    /// Serves until the router shuts down, and then answers the requests in progress.
+    /// Serves until the router shuts down, and then finishes the requests in progress.
     pub fn run(self, integrations: Integrations) -> BoxFuture<'static, io::Result<()>> {
         Box::pin(async move {
             let server = Arc::new(Server { integrations, peers: self.peers, seed: rand::random() });
             let (udp, tcp) = self.sockets.map(|sockets| (sockets.udp, sockets.tcp)).unzip();
             tokio::try_join!(
-                if_on(udp.map(|socket| udp::serve(&server, socket))),
-                if_on(tcp.map(|listener| stream::serve_tcp(&server, listener))),
-                if_on(self.tls.map(|(listener, files)| stream::serve_tls(&server, listener, files))),
+                run_if_enabled(udp.map(|socket| udp::serve(&server, socket))),
+                run_if_enabled(tcp.map(|listener| stream::serve_tcp(&server, listener))),
+                run_if_enabled(self.tls.map(|(listener, files)| stream::serve_tls(&server, listener, files))),
             )
             .map(drop)
         })
     }
 }
 
-async fn if_on(transport: Option<impl Future<Output = io::Result<()>>>) -> io::Result<()> {
+async fn run_if_enabled(transport: Option<impl Future<Output = io::Result<()>>>) -> io::Result<()> {
     match transport {
         Some(serving) => serving.await,
         None => Ok(()),
@@ -127,78 +130,87 @@ async fn if_on(transport: Option<impl Future<Output = io::Result<()>>>) -> io::R
 }
 
 impl Server {
-    /// The request with its sender, if it needs a response.
-    fn dip(&self, request: Option<Request>, peer: &Arc<SipPeer>, source: SocketAddr) -> Option<Dip> {
+    /// Pairs a request with its sender. Returns `None` if it is malformed or needs no response.
+    fn peer_request(&self, request: Option<Request>, peer: &Arc<SipPeer>, source: SocketAddr) -> Option<PeerRequest> {
         let Some(request) = request else {
-            self.refuse(peer, &Refusal::invalid("a message is not a request, or lacks Via, From, To, Call-ID or CSeq"));
+            self.record_error(
+                peer,
+                &AdapterError::invalid("a message is not a request, or lacks Via, From, To, Call-ID or CSeq"),
+            );
             return None;
         };
         (request.method != Method::Ignored).then(|| {
             let id = xxh3_128_with_seed(request.transaction().join("\n").as_bytes(), self.seed);
-            Dip { request, peer: Arc::clone(peer), source, id }
+            PeerRequest { request, peer: Arc::clone(peer), source, id }
         })
     }
 
     /// Admits an INVITE. Its ticket bounds the work that is in progress.
-    fn admit(&self, dip: &Dip, connection: &Peer) -> Result<Ticket, Refusal> {
-        let (key, tenant) = (dip.peer.key.as_ref(), &dip.peer.options.tenant);
+    fn admit(&self, incoming: &PeerRequest, connection: &Peer) -> Result<Ticket, AdapterError> {
+        let (key, tenant) = (incoming.peer.key.as_ref(), &incoming.peer.options.tenant);
         self.integrations.admit_call(Client {
             api: Api::Sip,
             peer: connection,
             credential: key.map(|key| key.expose().as_bytes()),
             tenant: (!tenant.is_empty()).then_some(tenant.as_bytes()),
-            request_id: &format!("{:032x}", dip.id),
+            request_id: &format!("{:032x}", incoming.id),
         })
     }
 
-    /// The outcome, and the time left in the calling window if the tenant enforces it.
-    async fn check(&self, dip: &Dip, ticket: &Ticket) -> (Outcome, Option<Duration>) {
-        let (Dip { request, peer, .. }, options) = (dip, &dip.peer.options);
+    /// Checks the called number. Also returns the time remaining in the calling window, if the tenant enforces calling
+    /// hours.
+    async fn check(&self, incoming: &PeerRequest, ticket: &Ticket) -> (Outcome, Option<Duration>) {
+        let (PeerRequest { request, peer, .. }, options) = (incoming, &incoming.peer.options);
         let checking = async {
             let number = dialed::parse(&request.uri, &options.dial_prefixes);
             let number =
                 number.and_then(|number| request.can_redirect().then_some(number).ok_or(dialed::DialError::Uri));
             let context = ticket.context(CallDetails {
-                call_id: shortened(request.call_id()),
+                call_id: truncate_id(request.call_id()),
                 checked_by: peer.name.clone(),
                 brand: options.brand.clone(),
                 campaign: options.campaign.clone(),
                 options: Some(CallOptions { channel: "voice".into(), ..CallOptions::default() }),
                 ..CallDetails::default()
             })?;
-            let answer = context.check(number.map_err(Refusal::not_a_number)?).await?;
-            let hours = answer.policy.hours.as_ref().map(|hours| hours.message());
+            let result = context.check(number.map_err(AdapterError::not_a_number)?).await?;
+            let hours = result.policy.hours.as_ref().map(|hours| hours.message());
             let enforced = hours.filter(|hours| hours.allowed && hours.mode == Mode::Enforce.as_str());
-            let left = enforced.and_then(|hours| Some(answer.checked_at.duration_until(hours.until.parse().ok()?)));
-            Ok::<_, Refusal>((Outcome::from(answer.verdict()), left.map(|left| left.unsigned_abs())))
+            let remaining =
+                enforced.and_then(|hours| Some(result.checked_at.duration_until(hours.until.parse().ok()?)));
+            Ok::<_, AdapterError>((
+                Outcome::from(result.verdict()),
+                remaining.map(|remaining| remaining.unsigned_abs()),
+            ))
         };
-        checking.await.unwrap_or_else(|refusal| (self.refuse(peer, &refusal), None))
+        checking.await.unwrap_or_else(|error| (self.record_error(peer, &error), None))
     }
 
-    fn refuse(&self, peer: &SipPeer, refusal: &Refusal) -> Outcome {
-        let named = Refusal::new(refusal.kind, format!("peer {}: {}", peer.name, refusal.message));
-        self.integrations.failures().record(Api::Sip, &named);
-        refusal.outcome
+    fn record_error(&self, peer: &SipPeer, error: &AdapterError) -> Outcome {
+        let with_peer = AdapterError::new(error.kind, format!("peer {}: {}", peer.name, error.message));
+        self.integrations.failures().record(Api::Sip, &with_peer);
+        error.outcome
     }
 
-    fn refuse_source(&self, source: SocketAddr) {
+    fn record_unknown_source(&self, source: SocketAddr) {
         self.integrations
             .failures()
             .record_as(Api::Sip, "unknown_source", || format!("{} is not in sip.peers", source.ip()));
     }
 
     /// The response to a request. Only an INVITE has an outcome.
-    fn respond(&self, dip: &Dip, outcome: Option<Outcome>) -> String {
-        let options = &dip.peer.options;
-        let status = match (dip.request.method, outcome) {
+    fn respond(&self, incoming: &PeerRequest, outcome: Option<Outcome>) -> String {
+        let options = &incoming.peer.options;
+        let status = match (incoming.request.method, outcome) {
             (Method::Invite, Some(Outcome::Clear)) => options.clear_status,
             (Method::Invite, _) => DECLINE,
-            // Where "try the next route" means yes, a switch that marks this server as down lets every call out.
+            // If `clear_status` means "try the next route", a switch that marks this server as down would allow every
+            // call.
             (Method::Options, _) if self.integrations.is_ready() || options.clear_status != REDIRECT => 200,
             (Method::Options, _) => 503,
             (Method::Ignored | Method::Unsupported, _) => 405,
         };
-        let response = Response { status, outcome, contact_host: &options.contact_host, tag: dip.id as u64 };
-        dip.request.respond(response, dip.source)
+        let response = Response { status, outcome, contact_host: &options.contact_host, tag: incoming.id as u64 };
+        incoming.request.respond(response, incoming.source)
     }
 }

@@ -1,4 +1,4 @@
-//! The switches that get responses, and which of them a source address or a certificate belongs to.
+//! The configured SIP peers (switches), and their lookup by source address and client certificate.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use ipnet::IpNet;
 use parking_lot::Mutex;
 
 use super::transactions::Transactions;
-use super::{BadSipSettings, REDIRECT};
+use super::{REDIRECT, SipSettingsError};
 use crate::SipOptions;
 use crate::options::{Network, PeerOptions};
 
@@ -23,14 +23,14 @@ pub struct SipPeer {
     pub name: String,
     pub options: PeerOptions,
     pub key: Option<ApiKey>,
-    /// Stands in for a connection over UDP.
+    /// The pipeline's per-connection state for this peer's UDP requests, which have no connection.
     pub connection: Peer,
-    /// Each peer has its own, so that a busy one does not displace those of others.
+    /// Per peer, so that a busy peer does not evict the transactions of others.
     pub transactions: Mutex<Transactions>,
 }
 
 impl Peers {
-    pub fn load(options: &SipOptions, needs_key: bool) -> Result<Self, BadSipSettings> {
+    pub fn load(options: &SipOptions, needs_key: bool) -> Result<Self, SipSettingsError> {
         let mut configured = options.peers.clone();
         if configured.is_empty() {
             let sources = [IpNet::new_assert(Ipv4Addr::LOCALHOST.into(), 8), IpAddr::from(Ipv6Addr::LOCALHOST).into()];
@@ -38,15 +38,15 @@ impl Peers {
                 .insert("loopback".into(), PeerOptions { sources: sources.map(Network).into(), ..Default::default() });
         }
         let mut peers: Vec<Arc<SipPeer>> = Vec::new();
-        for (name, own) in configured {
-            let twin = peers.iter().find(|other| are_indistinguishable(&own, &other.options));
-            let twin = twin.map(|other| format!("it has the same source or certificate as {}", other.name));
-            if let Some(fault) = fault(&name, &own, options, needs_key).map(String::from).or(twin) {
-                return Err(BadSipSettings::Peer(name, fault));
+        for (name, peer) in configured {
+            let duplicate = peers.iter().find(|other| are_indistinguishable(&peer, &other.options));
+            let duplicate = duplicate.map(|other| format!("it has the same source or certificate as {}", other.name));
+            if let Some(problem) = config_problem(&name, &peer, options, needs_key).map(String::from).or(duplicate) {
+                return Err(SipSettingsError::Peer(name, problem));
             }
-            let key = read_key(&own.key_file).map_err(|why| BadSipSettings::Key(name.clone(), why))?;
+            let key = read_key(&peer.key_file).map_err(|error| SipSettingsError::Key(name.clone(), error))?;
             let (connection, transactions) = Default::default();
-            peers.push(Arc::new(SipPeer { name, options: own, key, connection, transactions }));
+            peers.push(Arc::new(SipPeer { name, options: peer, key, connection, transactions }));
         }
         Ok(Self(peers))
     }
@@ -56,8 +56,8 @@ impl Peers {
     pub fn find(&self, source: IpAddr, names: &[String]) -> Option<&Arc<SipPeer>> {
         let rank = |peer: &SipPeer| {
             let name = &peer.options.certificate;
-            let is_certified = names.iter().any(|own| own.eq_ignore_ascii_case(name));
-            Some((is_certified, peer.closeness(source).filter(|_| is_certified || name.is_empty())?))
+            let is_certified = names.iter().any(|dns_name| dns_name.eq_ignore_ascii_case(name));
+            Some((is_certified, peer.longest_prefix(source).filter(|_| is_certified || name.is_empty())?))
         };
         let best = self.0.iter().filter_map(|peer| rank(peer)).max()?;
         let mut winners = self.0.iter().filter(|peer| rank(peer) == Some(best));
@@ -66,13 +66,14 @@ impl Peers {
 
     /// Whether an address could be a peer's, with the right certificate.
     pub fn may_include(&self, source: IpAddr) -> bool {
-        self.0.iter().any(|peer| peer.closeness(source).is_some())
+        self.0.iter().any(|peer| peer.longest_prefix(source).is_some())
     }
 }
 
 impl SipPeer {
-    /// The prefix length of the smallest range with this address. A peer that only has a certificate can be anywhere.
-    fn closeness(&self, source: IpAddr) -> Option<u8> {
+    /// The prefix length of the smallest range that contains `source`. A peer with only a certificate matches any
+    /// address.
+    fn longest_prefix(&self, source: IpAddr) -> Option<u8> {
         let ranges = self.options.sources.iter().filter(|range| range.0.contains(&source.to_canonical()));
         ranges.map(|range| range.0.prefix_len()).max().or(self.options.sources.is_empty().then_some(0))
     }
@@ -83,7 +84,7 @@ fn are_indistinguishable(one: &PeerOptions, other: &PeerOptions) -> bool {
         && (one.sources == other.sources || one.sources.iter().any(|range| other.sources.contains(range)))
 }
 
-fn fault(name: &str, peer: &PeerOptions, options: &SipOptions, needs_key: bool) -> Option<&'static str> {
+fn config_problem(name: &str, peer: &PeerOptions, options: &SipOptions, needs_key: bool) -> Option<&'static str> {
     let is_host = |host: &str| host.parse::<Authority>().is_ok() && !host.contains(['@', ';', ',']);
     Some(match peer {
         _ if peer.sources.is_empty() && peer.certificate.is_empty() => "set sources, certificate or both",
@@ -110,7 +111,7 @@ mod tests {
 
     use super::*;
 
-    fn load(peers: Value, needs_key: bool) -> Result<Peers, BadSipSettings> {
+    fn load(peers: Value, needs_key: bool) -> Result<Peers, SipSettingsError> {
         Peers::load(&serde_json::from_value(json!({"peers": peers, "tls_client_ca": "ca.pem"})).unwrap(), needs_key)
     }
 

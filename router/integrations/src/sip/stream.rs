@@ -15,21 +15,21 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::peers::SipPeer;
 use super::tls::{TlsFiles, client_names};
-use super::{Dip, Server};
-use crate::admission::TRANSFER_LIMIT;
-use crate::refusal::Refusal;
+use super::{PeerRequest, Server};
+use crate::admission::TRANSFER_TIMEOUT;
+use crate::error::AdapterError;
 
-/// With this many requests in progress, a connection is not read.
+/// Reading from a connection pauses while this many requests are in progress.
 const MAX_IN_PROGRESS: usize = 256;
-const HANDSHAKE_LIMIT: Duration = Duration::from_secs(5);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The keepalive of RFC 5626, and its response.
 const PING: &[u8] = b"\r\n\r\n";
 const PONG: &str = "\r\n";
 
-/// The input of a connection.
+/// Splits a connection's input into frames.
 struct Framer {
     input: Vec<u8>,
-    /// The bytes of a body that have not arrived yet.
+    /// How many input bytes to discard before the next frame, including body bytes that have not arrived yet.
     skip: usize,
 }
 
@@ -39,17 +39,19 @@ enum Frame {
 }
 
 pub async fn serve_tcp(server: &Arc<Server>, listener: TcpListener) -> io::Result<()> {
-    let allows = |source: SocketAddr| identify(server, source, &[]).is_some();
-    let serve = |socket, source, connection| converse(Arc::clone(server), socket, source, connection, Vec::new());
-    server.integrations.accept(listener, allows, serve).await
+    let is_allowed = |source: SocketAddr| identify(server, source, &[]).is_some();
+    let serve =
+        |socket, source, connection| serve_connection(Arc::clone(server), socket, source, connection, Vec::new());
+    server.integrations.accept(listener, is_allowed, serve).await
 }
 
 pub async fn serve_tls(server: &Arc<Server>, listener: TcpListener, files: TlsFiles) -> io::Result<()> {
-    let allows = |source: SocketAddr| server.peers.may_include(source.ip()) || identify(server, source, &[]).is_some();
+    let is_allowed =
+        |source: SocketAddr| server.peers.may_include(source.ip()) || identify(server, source, &[]).is_some();
     let serve = |socket, source: SocketAddr, connection| {
         let (server, handshake) = (Arc::clone(server), files.acceptor().accept(socket));
         async move {
-            let socket = timeout(HANDSHAKE_LIMIT, handshake).await?.inspect_err(|error| {
+            let socket = timeout(HANDSHAKE_TIMEOUT, handshake).await?.inspect_err(|error| {
                 let detail = || format!("the TLS handshake with {} failed: {error}", source.ip());
                 // A TCP health check closes without a handshake.
                 if error.kind() == io::ErrorKind::InvalidData {
@@ -57,21 +59,21 @@ pub async fn serve_tls(server: &Arc<Server>, listener: TcpListener, files: TlsFi
                 }
             })?;
             let names = client_names(socket.get_ref().1);
-            converse(server, socket, source, connection, names).await
+            serve_connection(server, socket, source, connection, names).await
         }
     };
-    server.integrations.accept(listener, allows, serve).await
+    server.integrations.accept(listener, is_allowed, serve).await
 }
 
 fn identify<'a>(server: &'a Server, source: SocketAddr, names: &[String]) -> Option<&'a Arc<SipPeer>> {
     let peer = server.peers.find(source.ip(), names);
     if peer.is_none() {
-        server.refuse_source(source);
+        server.record_unknown_source(source);
     }
     peer
 }
 
-async fn converse(
+async fn serve_connection(
     server: Arc<Server>,
     mut socket: impl AsyncRead + AsyncWrite + Unpin,
     source: SocketAddr,
@@ -93,7 +95,7 @@ async fn converse(
             () = &mut stopped, if is_open => is_open = false,
             read = socket.read_buf(&mut framer.input), if is_open && pending.len() < MAX_IN_PROGRESS => {
                 is_open = read? > 0;
-                while let Some(frame) = framer.next().filter(|_| is_open) {
+                while let Some(frame) = framer.next_frame().filter(|_| is_open) {
                     deadline = None;
                     let Frame::Message(message) = frame else {
                         output.push_str(PONG);
@@ -101,45 +103,45 @@ async fn converse(
                     };
                     // Without the size of the body, the start of the next message is unknown.
                     is_open = message.body_bytes.is_some();
-                    let dip = server.dip(message.request, peer, source);
-                    pending.extend(dip.map(|dip| answer(&server, dip, &connection, is_open)));
+                    let incoming = server.peer_request(message.request, peer, source);
+                    pending.extend(incoming.map(|incoming| handle_request(&server, incoming, &connection, is_open)));
                 }
                 if framer.input.len() >= MAX_HEAD_BYTES {
-                    server.refuse(peer, &Refusal::invalid(format!("the headers exceed {MAX_HEAD_BYTES} bytes")));
+                    server.record_error(peer, &AdapterError::invalid(format!("the headers exceed {MAX_HEAD_BYTES} bytes")));
                     is_open = false;
                 }
-                deadline = framer.is_within_message().then(|| deadline.unwrap_or_else(|| Instant::now() + TRANSFER_LIMIT));
+                deadline = framer.is_within_message().then(|| deadline.unwrap_or_else(|| Instant::now() + TRANSFER_TIMEOUT));
             }
             () = async { sleep_until(deadline.unwrap_or_else(Instant::now)).await }, if is_open && deadline.is_some() => {
                 is_open = false;
             }
         }
         if !output.is_empty() {
-            timeout(TRANSFER_LIMIT, socket.write_all(output.as_bytes())).await??;
-            timeout(TRANSFER_LIMIT, socket.flush()).await??;
+            timeout(TRANSFER_TIMEOUT, socket.write_all(output.as_bytes())).await??;
+            timeout(TRANSFER_TIMEOUT, socket.flush()).await??;
         }
     }
-    timeout(TRANSFER_LIMIT, socket.shutdown()).await?
+    timeout(TRANSFER_TIMEOUT, socket.shutdown()).await?
 }
 
-async fn answer(server: &Server, dip: Dip, connection: &Peer, is_framed: bool) -> String {
-    if dip.request.method != Method::Invite {
-        return server.respond(&dip, None);
+async fn handle_request(server: &Server, incoming: PeerRequest, connection: &Peer, is_framed: bool) -> String {
+    if incoming.request.method != Method::Invite {
+        return server.respond(&incoming, None);
     }
     let admitted = match is_framed {
-        true => server.admit(&dip, connection),
-        false => Err(Refusal::invalid("Content-Length is unreadable or too large")),
+        true => server.admit(&incoming, connection),
+        false => Err(AdapterError::invalid("Content-Length is unreadable or too large")),
     };
     let outcome = match admitted {
-        Ok(ticket) => server.check(&dip, &ticket).await.0,
-        Err(refusal) => server.refuse(&dip.peer, &refusal),
+        Ok(ticket) => server.check(&incoming, &ticket).await.0,
+        Err(error) => server.record_error(&incoming.peer, &error),
     };
-    server.respond(&dip, Some(outcome))
+    server.respond(&incoming, Some(outcome))
 }
 
 impl Framer {
     /// The next message, as soon as its headers are complete.
-    fn next(&mut self) -> Option<Frame> {
+    fn next_frame(&mut self) -> Option<Frame> {
         let skipped = self.skip.min(self.input.len());
         self.input.drain(..skipped);
         self.skip -= skipped;

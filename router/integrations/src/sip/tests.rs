@@ -7,17 +7,17 @@ use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
 
 use super::*;
-use crate::testing::{CLEAR, LISTED, LONG, Rig, UNKNOWN};
+use crate::testing::{CLEAR, LISTED, TEST_TIMEOUT, TestRouter, UNKNOWN};
 
 /// Starts a server, and returns its plaintext and TLS addresses.
-fn start(rig: &Rig, options: Value) -> (SocketAddr, Option<SocketAddr>) {
+fn start(router: &TestRouter, options: Value) -> (SocketAddr, Option<SocketAddr>) {
     let tls = options.get("tls_cert").map(|_| TcpListener::bind("127.0.0.1:0").unwrap());
     tls.iter().for_each(|listener| listener.set_nonblocking(true).unwrap());
     let sockets = SipSockets::bind("127.0.0.1:0").unwrap();
     let addresses = (sockets.tcp.local_addr().unwrap(), tls.as_ref().map(|tls| tls.local_addr().unwrap()));
-    let needs_key = rig.integrations.settings().needs_key;
+    let needs_key = router.integrations.settings().needs_key;
     let server = SipServer::load(&serde_json::from_value(options).unwrap(), Some(sockets), tls, needs_key);
-    tokio::spawn(server.unwrap().unwrap().run(rig.integrations.clone()));
+    tokio::spawn(server.unwrap().unwrap().run(router.integrations.clone()));
     addresses
 }
 
@@ -28,85 +28,86 @@ fn request(method: &str, user: &str) -> String {
     )
 }
 
-async fn exchange(socket: &UdpSocket, server: SocketAddr, request: &str) -> String {
+async fn udp_exchange(socket: &UdpSocket, server: SocketAddr, request: &str) -> String {
     let mut buffer = [0; 2_048];
     socket.send_to(request.as_bytes(), server).await.unwrap();
-    let size = timeout(LONG, socket.recv(&mut buffer)).await.unwrap().unwrap();
+    let size = timeout(TEST_TIMEOUT, socket.recv(&mut buffer)).await.unwrap().unwrap();
     String::from_utf8(buffer[..size].into()).unwrap()
 }
 
 /// Sends the input, and returns all output until the server closes.
-async fn converse(mut socket: impl AsyncRead + AsyncWrite + Unpin, input: &str) -> String {
+async fn stream_exchange(mut socket: impl AsyncRead + AsyncWrite + Unpin, input: &str) -> String {
     let mut output = String::new();
     // The server may close first.
     let _ = (socket.write_all(input.as_bytes()).await, socket.shutdown().await);
-    let _ = timeout(LONG, socket.read_to_string(&mut output)).await.unwrap();
+    let _ = timeout(TEST_TIMEOUT, socket.read_to_string(&mut output)).await.unwrap();
     output
 }
 
 fn statuses(output: &str) -> Vec<&str> {
-    let mut found: Vec<&str> = output.lines().filter_map(|line| line.strip_prefix("SIP/2.0 ")?.get(..3)).collect();
-    found.sort_unstable();
-    found
+    let mut codes: Vec<&str> = output.lines().filter_map(|line| line.strip_prefix("SIP/2.0 ")?.get(..3)).collect();
+    codes.sort_unstable();
+    codes
 }
 
 #[tokio::test]
 async fn only_clear_is_redirected_and_a_retransmission_is_not_checked_again() {
-    let rig = Rig::new(Mode::Off);
-    let (server, socket) = (start(&rig, json!({})).0, UdpSocket::bind("127.0.0.1:0").await.unwrap());
-    for (user, status, word) in
+    let router = TestRouter::new(Mode::Off);
+    let (server, socket) = (start(&router, json!({})).0, UdpSocket::bind("127.0.0.1:0").await.unwrap());
+    for (user, status, verdict) in
         [(CLEAR, "302", "CLEAR"), (LISTED, "603", "LISTED"), (UNKNOWN, "603", "UNKNOWN"), ("911", "603", "INVALID")]
     {
-        let response = exchange(&socket, server, &request("INVITE", user)).await;
+        let response = udp_exchange(&socket, server, &request("INVITE", user)).await;
         assert!(
-            statuses(&response) == [status] && response.contains(&format!("X-DNC-Verdict: {word}\r\n")),
+            statuses(&response) == [status] && response.contains(&format!("X-DNC-Verdict: {verdict}\r\n")),
             "{response}"
         );
-        for unanswered in [request("ACK", user), request("CANCEL", user), "\r\n\r\n".into(), "nonsense".into()] {
-            socket.send_to(unanswered.as_bytes(), server).await.unwrap();
+        for ignored in [request("ACK", user), request("CANCEL", user), "\r\n\r\n".into(), "nonsense".into()] {
+            socket.send_to(ignored.as_bytes(), server).await.unwrap();
         }
-        assert_eq!(exchange(&socket, server, &request("INVITE", user)).await, response);
+        assert_eq!(udp_exchange(&socket, server, &request("INVITE", user)).await, response);
     }
-    assert_eq!(rig.fake.asked().len(), 3);
-    assert_eq!(statuses(&exchange(&socket, server, &request("REGISTER", "a")).await), ["405"]);
-    assert_eq!(statuses(&exchange(&socket, server, &request("OPTIONS", "a")).await), ["200"]);
-    rig.ready.send_replace(false);
-    assert_eq!(statuses(&exchange(&socket, server, &request("OPTIONS", "a")).await), ["503"]);
+    assert_eq!(router.fake.checks().len(), 3);
+    assert_eq!(statuses(&udp_exchange(&socket, server, &request("REGISTER", "a")).await), ["405"]);
+    assert_eq!(statuses(&udp_exchange(&socket, server, &request("OPTIONS", "a")).await), ["200"]);
+    router.ready.send_replace(false);
+    assert_eq!(statuses(&udp_exchange(&socket, server, &request("OPTIONS", "a")).await), ["503"]);
 }
 
 #[tokio::test]
-async fn a_source_that_is_not_a_peer_gets_nothing() {
-    let rig = Rig::new(Mode::Off);
+async fn unknown_source_gets_no_response() {
+    let router = TestRouter::new(Mode::Off);
     let peer = json!({"sources": ["127.0.0.2"], "dial_prefixes": ["9"], "clear_status": 503});
-    let (server, _) = start(&rig, json!({"peers": {"sbc": peer}}));
-    let (stranger, sbc) =
+    let (server, _) = start(&router, json!({"peers": {"sbc": peer}}));
+    let (non_peer, sbc) =
         (UdpSocket::bind("127.0.0.1:0").await.unwrap(), UdpSocket::bind("127.0.0.2:0").await.unwrap());
-    stranger.send_to(request("OPTIONS", "a").as_bytes(), server).await.unwrap();
-    assert_eq!(statuses(&exchange(&sbc, server, &request("INVITE", &format!("9{CLEAR}"))).await), ["503"]);
+    non_peer.send_to(request("OPTIONS", "a").as_bytes(), server).await.unwrap();
+    assert_eq!(statuses(&udp_exchange(&sbc, server, &request("INVITE", &format!("9{CLEAR}"))).await), ["503"]);
     // Datagrams are handled in order, so a response to the first would have arrived.
-    assert!(stranger.into_std().unwrap().recv(&mut [0]).is_err());
-    assert_eq!(converse(TcpStream::connect(server).await.unwrap(), &request("INVITE", CLEAR)).await, "");
+    assert!(non_peer.into_std().unwrap().recv(&mut [0]).is_err());
+    assert_eq!(stream_exchange(TcpStream::connect(server).await.unwrap(), &request("INVITE", CLEAR)).await, "");
 }
 
 #[tokio::test]
 async fn a_revoked_key_and_overload_are_declined() {
-    let rig = Rig::new(Mode::Required);
-    let ((key, id), file) = (rig.key(Role::Telephony).await, tempfile::NamedTempFile::new().unwrap());
+    let router = TestRouter::new(Mode::Required);
+    let ((key, id), file) = (router.create_key(Role::Telephony).await, tempfile::NamedTempFile::new().unwrap());
     std::fs::write(&file, key).unwrap();
-    let call = async |server| converse(TcpStream::connect(server).await.unwrap(), &request("INVITE", CLEAR)).await;
-    let (server, _) = start(&rig, json!({"peers": {"sbc": {"sources": ["127.0.0.1"], "key_file": file.path()}}}));
+    let call =
+        async |server| stream_exchange(TcpStream::connect(server).await.unwrap(), &request("INVITE", CLEAR)).await;
+    let (server, _) = start(&router, json!({"peers": {"sbc": {"sources": ["127.0.0.1"], "key_file": file.path()}}}));
     assert_eq!(statuses(&call(server).await), ["302"]);
-    rig.revoke(id).await;
+    router.revoke(id).await;
     assert_eq!(statuses(&call(server).await), ["603"]);
-    let overloaded = Rig::with(Mode::Off, |_, limits| limits.max_in_flight = 0);
+    let overloaded = TestRouter::with(Mode::Off, |_, limits| limits.max_in_flight = 0);
     assert_eq!(statuses(&call(start(&overloaded, json!({})).0).await), ["603"]);
 }
 
 #[tokio::test]
-async fn a_stream_is_split_into_messages_and_ends_at_one_that_is_too_large() {
-    let rig = Rig::new(Mode::Off);
-    let (server, _) = start(&rig, json!({}));
-    let send = async |input: String| converse(TcpStream::connect(server).await.unwrap(), &input).await;
+async fn stream_is_split_into_messages_and_closes_on_oversized_one() {
+    let router = TestRouter::new(Mode::Off);
+    let (server, _) = start(&router, json!({}));
+    let send = async |input: String| stream_exchange(TcpStream::connect(server).await.unwrap(), &input).await;
     let (clear, listed) = (request("INVITE", CLEAR), request("INVITE", LISTED));
     assert_eq!(
         statuses(&send(format!("{clear}\r\n{listed}{}{clear}", request("ACK", CLEAR))).await),
@@ -119,7 +120,7 @@ async fn a_stream_is_split_into_messages_and_ends_at_one_that_is_too_large() {
 
 #[tokio::test]
 async fn over_tls_the_client_certificate_selects_the_peer() {
-    let (rig, directory) = (Rig::new(Mode::Off), tempfile::tempdir().unwrap());
+    let (router, directory) = (TestRouter::new(Mode::Off), tempfile::tempdir().unwrap());
     let mut authority = rcgen::CertificateParams::default();
     authority.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
     authority.distinguished_name.push(rcgen::DnType::CommonName, "ca");
@@ -134,7 +135,7 @@ async fn over_tls_the_client_certificate_selects_the_peer() {
     };
     let (cert, key) = issue("dnc.example");
     let (_, server) = start(
-        &rig,
+        &router,
         json!({
             "tls_cert": file("cert", cert.pem()),
             "tls_key": file("key", key.serialize_pem()),
@@ -156,8 +157,11 @@ async fn over_tls_the_client_certificate_selects_the_peer() {
         };
         let socket = TcpStream::connect(server.unwrap()).await.unwrap();
         let connector = tokio_rustls::TlsConnector::from(Arc::new(config));
-        converse(connector.connect("dnc.example".try_into().unwrap(), socket).await.unwrap(), &request("INVITE", CLEAR))
-            .await
+        stream_exchange(
+            connector.connect("dnc.example".try_into().unwrap(), socket).await.unwrap(),
+            &request("INVITE", CLEAR),
+        )
+        .await
     };
     assert!(call(Some("sbc.example")).await.contains(&format!("Contact: <sip:{CLEAR}@carrier>")));
     assert_eq!([call(Some("other.example")).await, call(None).await], ["", ""]);

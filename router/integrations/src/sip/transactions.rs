@@ -7,7 +7,7 @@ use dnc_wire::Outcome;
 
 /// How long a client retransmits (RFC 3261, timer B). No result is reused after that.
 const LIFETIME: Duration = Duration::from_secs(32);
-/// The entries of one generation. Beyond 3,500 calls a second, a late retransmission is checked again.
+/// Maximum entries per generation. Above 3,500 calls per second, a late retransmission is checked again.
 const CAPACITY: usize = 114_000;
 
 /// Two generations of transactions, each with its expiry. The older one is dropped when the newer one is full or old.
@@ -18,7 +18,7 @@ pub struct Transactions {
     rotated: Option<Instant>,
 }
 
-/// What is known about an INVITE.
+/// The state of an INVITE's check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
     New,
@@ -29,8 +29,8 @@ pub enum Progress {
 impl Transactions {
     /// Looks up a transaction, and starts it if it is new.
     pub fn start(&mut self, id: u128, now: Instant) -> Progress {
-        let known = self.current.get(&id).or_else(|| self.previous.get(&id));
-        if let Some((_, outcome)) = known.filter(|(expires, _)| now < *expires) {
+        let entry = self.current.get(&id).or_else(|| self.previous.get(&id));
+        if let Some((_, outcome)) = entry.filter(|(expires, _)| now < *expires) {
             return outcome.map_or(Progress::Checking, Progress::Done);
         }
         if self.current.len() >= CAPACITY || self.rotated.is_none_or(|at| now.duration_since(at) >= LIFETIME) {

@@ -12,9 +12,9 @@ use tokio::net::UdpSocket;
 use tokio_util::task::TaskTracker;
 
 use super::transactions::Progress;
-use super::{Dip, Server};
+use super::{PeerRequest, Server};
 
-/// A burst of calls waits here. The kernel limits it to `net.core.rmem_max`.
+/// Large enough to absorb a burst of calls. The kernel caps it at `net.core.rmem_max`.
 const RECEIVE_BUFFER_BYTES: usize = 4 << 20;
 
 pub async fn serve(server: &Arc<Server>, socket: std::net::UdpSocket) -> io::Result<()> {
@@ -26,8 +26,8 @@ pub async fn serve(server: &Arc<Server>, socket: std::net::UdpSocket) -> io::Res
         loop {
             match socket.recv_from(&mut buffer).await {
                 Ok((size, source)) => {
-                    let Some(dip) = read(server, &buffer[..size], source) else { continue };
-                    handle(server, &socket, &checks, dip).await;
+                    let Some(incoming) = parse_datagram(server, &buffer[..size], source) else { continue };
+                    handle(server, &socket, &checks, incoming).await;
                 }
                 Err(error) => tracing::debug!(%error, "failed to receive a SIP datagram"),
             }
@@ -39,47 +39,54 @@ pub async fn serve(server: &Arc<Server>, socket: std::net::UdpSocket) -> io::Res
     Ok(())
 }
 
-fn read(server: &Server, datagram: &[u8], source: SocketAddr) -> Option<Dip> {
+fn parse_datagram(server: &Server, datagram: &[u8], source: SocketAddr) -> Option<PeerRequest> {
     let Some(peer) = server.peers.find(source.ip(), &[]) else {
-        server.refuse_source(source);
+        server.record_unknown_source(source);
         return None;
     };
     // Half of all datagrams are ACKs. Blank ones keep NAT bindings open.
     let datagram = Some(datagram.trim_ascii_start()).filter(|text| !text.is_empty() && !text.starts_with(b"ACK "))?;
     let request = head_bytes(datagram).and_then(|size| Message::parse(&datagram[..size]).request);
-    server.dip(request, peer, source)
+    server.peer_request(request, peer, source)
 }
 
-async fn handle(server: &Arc<Server>, socket: &Arc<UdpSocket>, checks: &TaskTracker, dip: Dip) {
-    if dip.request.method != Method::Invite {
-        return send(server, socket, &dip, None).await;
+async fn handle(server: &Arc<Server>, socket: &Arc<UdpSocket>, checks: &TaskTracker, incoming: PeerRequest) {
+    if incoming.request.method != Method::Invite {
+        return send(server, socket, &incoming, None).await;
     }
-    let progress = dip.peer.transactions.lock().start(dip.id, Instant::now());
+    let progress = incoming.peer.transactions.lock().start(incoming.id, Instant::now());
     if progress != Progress::New {
         metrics::counter!("dnc_sip_retransmissions_total").increment(1);
     }
     match progress {
         Progress::Checking => {}
-        Progress::Done(outcome) => send(server, socket, &dip, Some(outcome)).await,
-        Progress::New => match server.admit(&dip, &dip.peer.connection) {
+        Progress::Done(outcome) => send(server, socket, &incoming, Some(outcome)).await,
+        Progress::New => match server.admit(&incoming, &incoming.peer.connection) {
             Ok(ticket) => {
                 let (server, socket) = (Arc::clone(server), Arc::clone(socket));
-                checks.spawn(async move { finish(&server, &socket, &dip, server.check(&dip, &ticket).await).await });
+                checks.spawn(async move {
+                    finish(&server, &socket, &incoming, server.check(&incoming, &ticket).await).await
+                });
             }
-            Err(refusal) => finish(server, socket, &dip, (server.refuse(&dip.peer, &refusal), None)).await,
+            Err(error) => finish(server, socket, &incoming, (server.record_error(&incoming.peer, &error), None)).await,
         },
     }
 }
 
-async fn finish(server: &Server, socket: &UdpSocket, dip: &Dip, (outcome, valid_for): (Outcome, Option<Duration>)) {
-    dip.peer.transactions.lock().finish(dip.id, outcome, valid_for);
-    send(server, socket, dip, Some(outcome)).await;
+async fn finish(
+    server: &Server,
+    socket: &UdpSocket,
+    incoming: &PeerRequest,
+    (outcome, valid_for): (Outcome, Option<Duration>),
+) {
+    incoming.peer.transactions.lock().finish(incoming.id, outcome, valid_for);
+    send(server, socket, incoming, Some(outcome)).await;
 }
 
-async fn send(server: &Server, socket: &UdpSocket, dip: &Dip, outcome: Option<Outcome>) {
-    let response = server.respond(dip, outcome);
+async fn send(server: &Server, socket: &UdpSocket, incoming: &PeerRequest, outcome: Option<Outcome>) {
+    let response = server.respond(incoming, outcome);
     // The peer retransmits its request if the response is lost.
-    if let Err(error) = socket.send_to(response.as_bytes(), dip.request.reply_address(dip.source)).await {
+    if let Err(error) = socket.send_to(response.as_bytes(), incoming.request.reply_address(incoming.source)).await {
         tracing::debug!(%error, "failed to send a SIP response");
     }
 }

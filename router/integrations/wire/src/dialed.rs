@@ -13,8 +13,8 @@ const MAX_BYTES: usize = 1_024;
 const MAX_PREFIX_BYTES: usize = 16;
 /// The length of a North American number without its area code.
 const LOCAL_DIGITS: usize = 7;
-/// Country code 1 in front of ten digits.
-const NANP: u64 = 10_000_000_000;
+/// Added to a 10-digit national number to prefix the country code 1.
+const NANP_OFFSET: u64 = 10_000_000_000;
 
 /// Digits that a dial plan puts in front of the number, such as `9`. With a trailing `+`, as in `011+`, a country code follows them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,17 +24,17 @@ pub struct DialPrefix {
     is_international: bool,
 }
 
-/// Text that is not a dial prefix.
+/// The error for an invalid dial prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "invalid dial prefix: expected 1 to {MAX_PREFIX_BYTES} digits, * or #, and then + if a country code follows it"
 )]
-pub struct BadDialPrefix;
+pub struct ParseDialPrefixError;
 
-/// Why a text is not a called number. The message never contains the text.
+/// An error from parsing a dialed number. The message never contains the input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DialError {
-    /// The digits are wrong.
+    /// The digits are not a valid phone number.
     #[error(transparent)]
     Number(#[from] NumberError),
     /// The URI is malformed, or there are several.
@@ -43,7 +43,7 @@ pub enum DialError {
     /// The digits mean something only within their `phone-context`.
     #[error("a local number with a phone-context other than +1; send it with its country code")]
     Context,
-    /// It can be read with and without a prefix, or with several.
+    /// The input yields different numbers depending on which dial prefix is stripped, if any.
     #[error("ambiguous with the configured dial prefixes")]
     Ambiguous,
 }
@@ -53,7 +53,7 @@ pub fn parse(text: &str, prefixes: &[DialPrefix]) -> Result<PhoneNumber, DialErr
     if text.len() > MAX_BYTES {
         return Err(NumberError::TooLong.into());
     }
-    let uri = without_name(text.trim())?;
+    let uri = strip_display_name(text.trim())?;
     let user = percent_decode_str(user_part(uri)?).decode_utf8().map_err(|_| NumberError::NonAscii)?;
     let mut parts = user.split(';');
     let digits = parts.next().unwrap_or_default();
@@ -64,7 +64,7 @@ pub fn parse(text: &str, prefixes: &[DialPrefix]) -> Result<PhoneNumber, DialErr
     if !digits.starts_with('+') && parts.chain(uri.split(';').skip(1)).any(is_foreign_context) {
         return Err(DialError::Context);
     }
-    without_prefix(digits, prefixes)
+    parse_with_prefixes(digits, prefixes)
 }
 
 /// The E.164 digits for a packed check, which validates them again; 0 if the text is not a number.
@@ -75,14 +75,14 @@ pub fn packed(text: &[u8], prefixes: &[DialPrefix]) -> u64 {
         [b'1', national @ ..] if national.len() == 10 => national,
         national => national,
     };
-    match national.try_into().ok().and_then(ten_digits) {
-        Some(digits) if prefixes.is_empty() => NANP + digits,
+    match national.try_into().ok().and_then(parse_ten_digits) {
+        Some(digits) if prefixes.is_empty() => NANP_OFFSET + digits,
         _ => str::from_utf8(text).ok().and_then(|text| parse(text, prefixes).ok()).map_or(0, PhoneNumber::to_u64),
     }
 }
 
 #[inline]
-fn ten_digits(text: &[u8; 10]) -> Option<u64> {
+fn parse_ten_digits(text: &[u8; 10]) -> Option<u64> {
     // No early exit, so that the loops have no branches.
     let digits = text.map(|byte| byte.wrapping_sub(b'0'));
     let value = digits.iter().fold(0_u64, |value, digit| value.wrapping_mul(10).wrapping_add(u64::from(*digit)));
@@ -90,7 +90,7 @@ fn ten_digits(text: &[u8; 10]) -> Option<u64> {
 }
 
 /// The URI of `"Name" <URI>;parameters`.
-fn without_name(text: &str) -> Result<&str, DialError> {
+fn strip_display_name(text: &str) -> Result<&str, DialError> {
     let uri = match text.split_once('<') {
         None => text,
         Some((name, rest)) => match rest.split_once('>') {
@@ -117,35 +117,35 @@ pub(crate) fn is_sip(scheme: &str) -> bool {
     scheme.eq_ignore_ascii_case("sip") || scheme.eq_ignore_ascii_case("sips")
 }
 
-/// A context that is a domain tells nothing about the country, and many switches add one to every number.
+/// A `phone-context` that is a domain does not imply a country, and many switches add one to every number.
 fn is_foreign_context(parameter: &str) -> bool {
     let Some((name, value)) = parameter.split_once('=') else { return false };
     let value = percent_decode_str(value.split('@').next().unwrap_or_default()).decode_utf8_lossy();
     name.eq_ignore_ascii_case("phone-context") && value.starts_with('+') && value != "+1"
 }
 
-fn without_prefix(digits: &str, prefixes: &[DialPrefix]) -> Result<PhoneNumber, DialError> {
-    let mut found = None;
+fn parse_with_prefixes(digits: &str, prefixes: &[DialPrefix]) -> Result<PhoneNumber, DialError> {
+    let mut stripped = None;
     for prefix in prefixes {
         let Some(rest) = digits.strip_prefix(&prefix.digits) else { continue };
         let number = match prefix.is_international {
             true => PhoneNumber::parse(&format!("+{rest}")),
-            // With a prefix of three digits, a local number would pass for a complete one.
+            // With a 3-digit prefix, a 7-digit local number would look like a complete one.
             false if rest.bytes().filter(u8::is_ascii_digit).count() == LOCAL_DIGITS => {
                 return Err(DialError::Ambiguous);
             }
             false => PhoneNumber::parse(rest),
         };
         if let Ok(number) = number
-            && found.replace(number).is_some_and(|other| other != number)
+            && stripped.replace(number).is_some_and(|other| other != number)
         {
             return Err(DialError::Ambiguous);
         }
     }
-    match (found, PhoneNumber::parse(digits)) {
-        (Some(number), Ok(whole)) if number != whole => Err(DialError::Ambiguous),
+    match (stripped, PhoneNumber::parse(digits)) {
+        (Some(number), Ok(unstripped)) if number != unstripped => Err(DialError::Ambiguous),
         (Some(number), _) => Ok(number),
-        (None, whole) => Ok(whole?),
+        (None, unstripped) => Ok(unstripped?),
     }
 }
 
@@ -153,26 +153,26 @@ fn without_prefix(digits: &str, prefixes: &[DialPrefix]) -> Result<PhoneNumber, 
 
 impl DialPrefix {
     /// Parses a comma-separated list, which may be empty.
-    pub fn parse_list(text: &str) -> Result<Vec<Self>, BadDialPrefix> {
+    pub fn parse_list(text: &str) -> Result<Vec<Self>, ParseDialPrefixError> {
         text.split(',').filter(|prefix| !prefix.is_empty()).map(|prefix| prefix.trim_start().parse()).collect()
     }
 }
 
 impl FromStr for DialPrefix {
-    type Err = BadDialPrefix;
+    type Err = ParseDialPrefixError;
 
-    fn from_str(text: &str) -> Result<Self, BadDialPrefix> {
+    fn from_str(text: &str) -> Result<Self, ParseDialPrefixError> {
         let digits = text.strip_suffix('+').unwrap_or(text);
         let is_valid = (1..=MAX_PREFIX_BYTES).contains(&digits.len())
             && digits.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'*' | b'#'));
-        is_valid.then(|| Self { digits: digits.into(), is_international: digits != text }).ok_or(BadDialPrefix)
+        is_valid.then(|| Self { digits: digits.into(), is_international: digits != text }).ok_or(ParseDialPrefixError)
     }
 }
 
 impl TryFrom<String> for DialPrefix {
-    type Error = BadDialPrefix;
+    type Error = ParseDialPrefixError;
 
-    fn try_from(text: String) -> Result<Self, BadDialPrefix> {
+    fn try_from(text: String) -> Result<Self, ParseDialPrefixError> {
         text.parse()
     }
 }
@@ -242,14 +242,14 @@ mod tests {
         assert_eq!(read("8015550100", "801"), Err(DialError::Ambiguous));
         assert_eq!(read("96562345678", "9,9+"), Err(DialError::Ambiguous));
         for bad in ["+", "9a", "+9", "9++"] {
-            assert_eq!(DialPrefix::parse_list(bad), Err(BadDialPrefix), "{bad}");
+            assert_eq!(DialPrefix::parse_list(bad), Err(ParseDialPrefixError), "{bad}");
         }
     }
 
     proptest! {
         #[test]
         fn the_fast_path_agrees_with_the_parser(text in r"(\+?1?[0-9]{9,11}|[0-9+:/ ]{10,12})") {
-            let fast = PhoneNumber::asked(packed(text.as_bytes(), &[])).ok();
+            let fast = PhoneNumber::from_u64_strict(packed(text.as_bytes(), &[])).ok();
             prop_assert_eq!(fast, parse(&text, &[]).ok());
         }
     }

@@ -11,7 +11,7 @@ use dnc_core::verdict::Verdict;
 /// The result of a check in one word. No word starts with another, so a truncated reply is never a different one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// The only one that allows the call.
+    /// The only outcome that allows the call.
     Clear,
     /// The number is on a list.
     Listed,
@@ -24,7 +24,7 @@ pub enum Outcome {
 }
 
 impl Outcome {
-    /// The word.
+    /// The uppercase name that is sent to clients.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Clear => "CLEAR",

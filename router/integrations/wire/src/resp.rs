@@ -14,9 +14,9 @@ const MAX_LENGTH_DIGITS: usize = 10;
 #[derive(Debug, Default)]
 pub struct Parser {
     arguments: Vec<(u32, u32)>,
-    /// The bytes of the current command that are parsed, and the arguments that are still to come.
+    /// How many bytes of the current command are already parsed.
     parsed: usize,
-    missing: usize,
+    remaining_args: usize,
 }
 
 /// A complete command. A blank line is one without arguments.
@@ -27,7 +27,7 @@ pub struct Command<'a> {
     arguments: &'a [(u32, u32)],
 }
 
-/// Input after which a connection cannot continue.
+/// A protocol violation, after which the connection must be closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProtocolError {
     /// It is not RESP.
@@ -48,16 +48,16 @@ impl Parser {
             match input.first() {
                 None => return Ok(None),
                 Some(b'*') => {}
-                Some(_) => return self.inline(input),
+                Some(_) => return self.parse_inline(input),
             }
-            let Some((count, next)) = length(input, 0, b'*')? else { return Ok(None) };
+            let Some((count, next)) = parse_length(input, 0, b'*')? else { return Ok(None) };
             if count > MAX_ARGUMENTS {
                 return Err(ProtocolError::TooLarge);
             }
-            (self.missing, self.parsed) = (count, next);
+            (self.remaining_args, self.parsed) = (count, next);
         }
-        while self.missing > 0 {
-            let Some((size, start)) = length(input, self.parsed, b'$')? else { return Ok(None) };
+        while self.remaining_args > 0 {
+            let Some((size, start)) = parse_length(input, self.parsed, b'$')? else { return Ok(None) };
             let end = start + size;
             if end + 2 > MAX_COMMAND_BYTES {
                 return Err(ProtocolError::TooLarge);
@@ -67,12 +67,12 @@ impl Parser {
                 Some(b"\r\n") => self.arguments.push((start as u32, end as u32)),
                 Some(_) => return Err(ProtocolError::Malformed),
             }
-            (self.missing, self.parsed) = (self.missing - 1, end + 2);
+            (self.remaining_args, self.parsed) = (self.remaining_args - 1, end + 2);
         }
         Ok(Some(Command { bytes: &input[..std::mem::take(&mut self.parsed)], arguments: &self.arguments }))
     }
 
-    fn inline<'a>(&'a mut self, input: &'a [u8]) -> Result<Option<Command<'a>>, ProtocolError> {
+    fn parse_inline<'a>(&'a mut self, input: &'a [u8]) -> Result<Option<Command<'a>>, ProtocolError> {
         let Some(end) = memchr::memchr(b'\n', &input[..input.len().min(MAX_INLINE_BYTES)]) else {
             return if input.len() < MAX_INLINE_BYTES { Ok(None) } else { Err(ProtocolError::Malformed) };
         };
@@ -87,13 +87,14 @@ impl Parser {
     }
 }
 
-/// The number in the line at `start`, and the position after that line.
+/// Parses the length header at `start`. Returns the length and the offset of the next line, or `None` if the line is
+/// incomplete.
 #[inline]
-fn length(input: &[u8], start: usize, marker: u8) -> Result<Option<(usize, usize)>, ProtocolError> {
+fn parse_length(input: &[u8], start: usize, marker: u8) -> Result<Option<(usize, usize)>, ProtocolError> {
     let digits = match input.get(start..).unwrap_or_default() {
         [] => return Ok(None),
         [first, ..] if *first != marker => return Err(ProtocolError::Malformed),
-        // The length of every phone number.
+        // Fast path for lengths 10 to 19, which cover phone numbers.
         [_, b'1', digit @ b'0'..=b'9', b'\r', b'\n', ..] => {
             return Ok(Some((usize::from(digit - b'0' + 10), start + 5)));
         }
@@ -120,7 +121,7 @@ impl<'a> Command<'a> {
         self.arguments.iter().map(move |(start, end)| &self.bytes[*start as usize..*end as usize])
     }
 
-    /// Whether it has this name, in any case.
+    /// Whether the command has this name, ignoring case.
     #[inline]
     pub fn is(self, name: &str) -> bool {
         self.words().next().is_some_and(|word| word.eq_ignore_ascii_case(name.as_bytes()))
@@ -176,7 +177,7 @@ impl Replies {
     }
 
     fn line(&mut self, marker: char, text: impl std::fmt::Display) {
-        write!(self.bytes, "{marker}{text}\r\n").expect("a vector grows");
+        write!(self.bytes, "{marker}{text}\r\n").expect("writing to a Vec cannot fail");
     }
 }
 
@@ -186,16 +187,16 @@ mod tests {
 
     use super::*;
 
-    /// The commands of an input that arrives in pieces of this size.
+    /// Parses all commands of an input that arrives in chunks of `piece` bytes.
     fn commands(input: &[u8], piece: usize) -> Result<Vec<Vec<Vec<u8>>>, ProtocolError> {
-        let (mut parser, mut start, mut found) = (Parser::default(), 0, Vec::new());
+        let (mut parser, mut start, mut parsed) = (Parser::default(), 0, Vec::new());
         for end in (0..input.len()).step_by(piece).chain([input.len()]) {
             while let Some(command) = parser.parse(&input[start..end])? {
                 start += command.bytes.len();
-                found.push(command.words().map(<[u8]>::to_vec).collect());
+                parsed.push(command.words().map(<[u8]>::to_vec).collect());
             }
         }
-        Ok(found)
+        Ok(parsed)
     }
 
     proptest! {
@@ -215,8 +216,8 @@ mod tests {
 
     #[test]
     fn an_inline_command_is_split_at_spaces() {
-        let found = commands(b" GET  a\r\n\nPING\n", 1).unwrap();
-        assert_eq!(found, [vec![b"GET".to_vec(), b"a".to_vec()], vec![], vec![b"PING".to_vec()]]);
+        let parsed = commands(b" GET  a\r\n\nPING\n", 1).unwrap();
+        assert_eq!(parsed, [vec![b"GET".to_vec(), b"a".to_vec()], vec![], vec![b"PING".to_vec()]]);
     }
 
     #[test]

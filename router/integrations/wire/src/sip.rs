@@ -1,7 +1,9 @@
-//! The part of SIP that a stateless redirect server needs (RFC 3261, section 8.2.7): a request's headers, and the final response.
+//! The part of SIP that a stateless redirect server needs (RFC 3261, section 8.2.7): a request's headers, and the final
+//! response.
 //!
-//! `ezk_sip_types` parses the lines, the header names and Via. It has no `tel:` URIs, so the Request-URI stays text for
-//! [`dialed`](crate::dialed). Headers are echoed as they came, so that an unusual From or To does not cost a call its response.
+//! `ezk_sip_types` parses the lines, the header names and Via. It does not support `tel:` URIs, so the Request-URI
+//! stays a string for [`dialed`](crate::dialed). Headers are echoed verbatim, so that a call with an unusual From or To
+//! still gets a response.
 
 use std::fmt::Write;
 use std::net::SocketAddr;
@@ -15,12 +17,12 @@ use ezk_sip_types::msg::{Line, PullParser};
 use crate::Outcome;
 use crate::dialed::is_sip;
 
-/// The largest start line with headers.
+/// Maximum size of the start line and headers.
 pub const MAX_HEAD_BYTES: usize = 16 << 10;
-/// The largest body. It is never read, only skipped.
+/// Maximum body size. The body is skipped, never read.
 pub const MAX_BODY_BYTES: usize = 64 << 10;
 const DEFAULT_PORT: u16 = 5060;
-/// URI parameters that describe the way to this server, and so do not belong in a Contact.
+/// URI parameters that describe the route to this server, and so do not belong in a Contact.
 const HOP_PARAMETERS: [&str; 4] = ["transport", "maddr", "ttl", "lr"];
 
 /// The start line and headers of a message.
@@ -31,7 +33,7 @@ pub struct Message {
     pub body_bytes: Option<usize>,
 }
 
-/// A request that can be answered. It has no `Debug`, because it contains phone numbers.
+/// A request with all the headers that a response needs. It has no `Debug`, because it contains phone numbers.
 pub struct Request {
     /// The method.
     pub method: Method,
@@ -39,7 +41,7 @@ pub struct Request {
     pub uri: String,
     /// The port in the top Via, if it is readable.
     via_port: Option<u16>,
-    /// At least one.
+    /// Never empty.
     vias: Vec<Line>,
     from: Line,
     to: Line,
@@ -47,14 +49,14 @@ pub struct Request {
     cseq: Line,
 }
 
-/// What a request asks for.
+/// The request method, grouped by how the server handles it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Method {
     /// A call.
     Invite,
     /// A health check.
     Options,
-    /// ACK or CANCEL, which a stateless server does not answer.
+    /// ACK or CANCEL, which get no response from a stateless server.
     Ignored,
     /// Any other.
     Unsupported,
@@ -75,11 +77,11 @@ pub struct Response<'a> {
 
 /// The size of the start line and headers at the start of `input`, if they are complete and within the limit.
 pub fn head_bytes(input: &[u8]) -> Option<usize> {
-    memchr::memmem::find(&input[..input.len().min(MAX_HEAD_BYTES)], b"\r\n\r\n").map(|at| at + 4)
+    memchr::memmem::find(&input[..input.len().min(MAX_HEAD_BYTES)], b"\r\n\r\n").map(|index| index + 4)
 }
 
 /// The reason phrase of a status code.
-pub fn phrase(status: u16) -> &'static str {
+pub fn reason_phrase(status: u16) -> &'static str {
     match status {
         200 => "OK",
         302 => "Moved Temporarily",
@@ -139,12 +141,12 @@ impl Message {
 fn request_line(line: &str) -> Option<(Method, &str)> {
     let (method, rest) = line.trim().split_once(' ')?;
     let (uri, version) = rest.rsplit_once(' ')?;
-    let is = |name: &str| method.eq_ignore_ascii_case(name);
+    let is_method = |name: &str| method.eq_ignore_ascii_case(name);
     let method = match method {
         _ if method.contains('/') || !version.eq_ignore_ascii_case("SIP/2.0") => return None,
-        _ if is("INVITE") => Method::Invite,
-        _ if is("OPTIONS") => Method::Options,
-        _ if is("ACK") || is("CANCEL") => Method::Ignored,
+        _ if is_method("INVITE") => Method::Invite,
+        _ if is_method("OPTIONS") => Method::Options,
+        _ if is_method("ACK") || is_method("CANCEL") => Method::Ignored,
         _ => Method::Unsupported,
     };
     Some((method, uri.trim()))
@@ -168,7 +170,7 @@ impl Request {
         self.contact_parts().is_some()
     }
 
-    /// Where a UDP response goes. It is always the source's own host, whatever the request says.
+    /// The destination of a UDP response. The host is always that of `source`, regardless of the request's headers.
     pub fn reply_address(&self, source: SocketAddr) -> SocketAddr {
         let wants_source_port = self.top_via().0.split(';').skip(1).any(|parameter| is_named(parameter, "rport"));
         let mut address = source;
@@ -179,13 +181,13 @@ impl Request {
     /// Encodes a response to this request, which came from `source`.
     pub fn respond(&self, response: Response<'_>, source: SocketAddr) -> String {
         let mut text = String::with_capacity(512);
-        self.write(response, source, &mut text).expect("a string grows");
+        self.write(response, source, &mut text).expect("writing to a String cannot fail");
         text
     }
 
     fn write(&self, response: Response<'_>, source: SocketAddr, text: &mut String) -> std::fmt::Result {
         let (Response { status, outcome, contact_host, tag }, host) = (response, source.ip().to_canonical());
-        write!(text, "SIP/2.0 {status} {}\r\nVia: ", phrase(status))?;
+        write!(text, "SIP/2.0 {status} {}\r\nVia: ", reason_phrase(status))?;
         let (top, others) = self.top_via();
         for part in top.split(';').filter(|part| !is_named(part, "received")) {
             match is_named(part, "rport") {
@@ -217,8 +219,10 @@ impl Request {
             text.push('>');
         }
         match outcome.map(Outcome::as_str) {
-            Some(word) if outcome == Some(Outcome::Clear) => write!(text, "\r\nX-DNC-Verdict: {word}")?,
-            Some(word) => write!(text, "\r\nX-DNC-Verdict: {word}\r\nReason: SIP;cause={status};text=\"{word}\"")?,
+            Some(verdict) if outcome == Some(Outcome::Clear) => write!(text, "\r\nX-DNC-Verdict: {verdict}")?,
+            Some(verdict) => {
+                write!(text, "\r\nX-DNC-Verdict: {verdict}\r\nReason: SIP;cause={status};text=\"{verdict}\"")?
+            }
             None => text.push_str("\r\nAllow: INVITE, ACK, CANCEL, OPTIONS"),
         }
         text.write_str("\r\nContent-Length: 0\r\n\r\n")
@@ -247,15 +251,15 @@ impl Request {
 }
 
 fn is_named(parameter: &str, name: &str) -> bool {
-    parameter.split('=').next().is_some_and(|own| own.trim().eq_ignore_ascii_case(name))
+    parameter.split('=').next().is_some_and(|key| key.trim().eq_ignore_ascii_case(name))
 }
 
 /// Appends a header's value on one line.
 fn push_unfolded(text: &mut String, value: &str) {
     let mut value = value.trim_end();
-    while let Some(at) = memchr::memchr2(b'\r', b'\n', value.as_bytes()) {
-        text.push_str(&value[..at]);
-        value = &value[at + 1..];
+    while let Some(index) = memchr::memchr2(b'\r', b'\n', value.as_bytes()) {
+        text.push_str(&value[..index]);
+        value = &value[index + 1..];
     }
     text.push_str(value);
 }
@@ -277,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn a_redirect_echoes_the_headers_and_hands_back_the_portability_parameters() {
+    fn redirect_echoes_headers_and_keeps_portability_parameters() {
         let request = parse(
             "sip:+12015550100;npdi;rn=+12015559999@dnc;transport=udp;user=phone?x=y",
             "SIP/2.0/UDP sbc:5070;rport;received=x;branch=a, SIP/2.0/UDP b",
@@ -322,13 +326,13 @@ mod tests {
     }
 
     #[test]
-    fn responses_and_requests_without_the_required_headers_are_not_answered() {
+    fn responses_and_incomplete_requests_are_ignored() {
         let headers = "Via: SIP/2.0/UDP a\r\nFrom: a\r\nTo: b\r\nCall-ID: c\r\nCSeq: 1 INVITE\r\n";
-        let parsed = |text: String| Message::parse(format!("{text}\r\n").as_bytes());
-        assert!(parsed(format!("INVITE tel:1 SIP/2.0\r\n{headers}")).request.is_some());
-        assert!(parsed(format!("SIP/2.0 200 SIP/2.0\r\n{headers}")).request.is_none());
-        assert!(parsed(format!("INVITE tel:1 SIP/2.0\r\n{}", headers.replace("CSeq", "X"))).request.is_none());
-        assert_eq!(parsed("INVITE tel:1 SIP/2.0\r\nContent-Length: 65537\r\n".into()).body_bytes, None);
+        let parse_head = |text: String| Message::parse(format!("{text}\r\n").as_bytes());
+        assert!(parse_head(format!("INVITE tel:1 SIP/2.0\r\n{headers}")).request.is_some());
+        assert!(parse_head(format!("SIP/2.0 200 SIP/2.0\r\n{headers}")).request.is_none());
+        assert!(parse_head(format!("INVITE tel:1 SIP/2.0\r\n{}", headers.replace("CSeq", "X"))).request.is_none());
+        assert_eq!(parse_head("INVITE tel:1 SIP/2.0\r\nContent-Length: 65537\r\n".into()).body_bytes, None);
         assert_eq!(head_bytes(format!("{}\r\n\r\n", "a".repeat(MAX_HEAD_BYTES)).as_bytes()), None);
     }
 }

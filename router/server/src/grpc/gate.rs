@@ -11,9 +11,9 @@ use super::check;
 
 pub const PATH: &str = "/dnc.v1.GateService/Gate";
 
-/// Whether a call may pass.
+/// Decides whether a phone call is allowed.
 pub async fn gate(call: Call, request: Bytes) -> Result<Responses<Bytes>, Status> {
-    let (GateDecision { passes, answer }, id) =
-        check::gate(&call.ticket, decode(request)?).await.map_err(|why| status(&why))?;
-    Ok(encode(v1::GateResponse { passes, check: Some(answer.into_message(id)) }))
+    let (GateDecision { allowed: passes, result }, id) =
+        check::gate(&call.ticket, decode(request)?).await.map_err(|error| status(&error))?;
+    Ok(encode(v1::GateResponse { passes, check: Some(result.into_message(id)) }))
 }

@@ -4,13 +4,13 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use dnc_api::grpc::coded;
-use dnc_core::failure::Invalid;
+use dnc_api::grpc::status_with_reason;
+use dnc_core::failure::InvalidField;
 use dnc_diagnostic::reason;
 use dnc_pipeline::{Ticket, memory_cost};
 use dnc_proto::endpoint::{Access, Endpoint, Weight};
 use dnc_proto::shape::{self, ItemCount};
-use dnc_shortcut::framing::{self, BadMessage, PREFIX};
+use dnc_shortcut::framing::{self, MessageError, PREFIX_LEN};
 use hyper::body::{Body, Bytes, Frame, Incoming};
 use tokio::time::{Instant, Sleep, sleep};
 use tokio_util::bytes::BytesMut;
@@ -18,14 +18,14 @@ use tonic::Status;
 
 use super::{MAX_REQUEST_BYTES, status, stream};
 
-/// The largest message of an ordinary method, and of one that needs no key.
+/// The message size limits for ordinary methods, and for methods that need no API key.
 const MAX_ORDINARY_BYTES: usize = 4 << 20;
-const MAX_OPEN_BYTES: usize = 64 << 10;
-/// How long a client may send nothing: in a stream of a guarded method, and otherwise.
-const STREAM_IDLE: Duration = Duration::from_secs(3_600);
-const IDLE: Duration = Duration::from_secs(30);
-/// A probe takes no slot, so only this limits how many of them can stall.
-const PROBE_IDLE: Duration = Duration::from_secs(1);
+const MAX_UNAUTHENTICATED_BYTES: usize = 64 << 10;
+/// Idle timeouts: for the client streams of authenticated methods, and for other requests.
+const STREAM_IDLE_TIMEOUT: Duration = Duration::from_secs(3_600);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// A health probe takes no admission slot, so only this timeout limits how many probes can be stalled.
+const PROBE_IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A request body that yields only whole messages that are within their method's limits.
 pub struct GuardedBody {
@@ -34,13 +34,13 @@ pub struct GuardedBody {
     endpoint: &'static Endpoint,
     /// Received, and not yielded yet.
     received: Bytes,
-    idle: Option<Pin<Box<Sleep>>>,
+    idle_timer: Option<Pin<Box<Sleep>>>,
     is_waiting: bool,
 }
 
 impl GuardedBody {
     pub fn new(body: Incoming, ticket: Ticket, endpoint: &'static Endpoint) -> Self {
-        Self { body, ticket, endpoint, received: Bytes::new(), idle: None, is_waiting: false }
+        Self { body, ticket, endpoint, received: Bytes::new(), idle_timer: None, is_waiting: false }
     }
 
     fn is_check_stream(&self) -> bool {
@@ -49,8 +49,8 @@ impl GuardedBody {
 
     fn max_bytes(&self) -> usize {
         match self.endpoint {
-            Endpoint { access: Access::Open, .. } => MAX_OPEN_BYTES,
-            _ if self.is_check_stream() => stream::MAX_REQUEST,
+            Endpoint { access: Access::Open, .. } => MAX_UNAUTHENTICATED_BYTES,
+            _ if self.is_check_stream() => stream::MAX_MESSAGE_BYTES,
             Endpoint { is_upload: true, .. } | Endpoint { weight: Weight::Heavy | Weight::Check, .. } => {
                 MAX_REQUEST_BYTES
             }
@@ -58,14 +58,15 @@ impl GuardedBody {
         }
     }
 
-    /// The length of the valid messages at the start of what was received. An error comes only after the messages before it.
+    /// The total length of the valid messages at the start of the buffer. An error is returned only after the messages
+    /// before it have been yielded.
     #[allow(clippy::result_large_err)] // tonic's own error type.
     fn valid_bytes(&self) -> Result<usize, Status> {
         let (mut end, max) = (0, self.max_bytes());
         loop {
             match self.check_message(&self.received[end..], max) {
-                Ok(Some(length)) => end += PREFIX + length,
-                Err(why) if end == 0 => return Err(why),
+                Ok(Some(length)) => end += PREFIX_LEN + length,
+                Err(error) if end == 0 => return Err(error),
                 Ok(None) | Err(_) => return Ok(end),
             }
         }
@@ -75,54 +76,54 @@ impl GuardedBody {
     #[allow(clippy::result_large_err)] // tonic's own error type.
     fn check_message(&self, bytes: &[u8], max: usize) -> Result<Option<usize>, Status> {
         let mut items = ItemCount::default();
-        let (length, is_whole) = match framing::first(bytes, max) {
+        let (length, is_complete) = match framing::first_message(bytes, max) {
             Ok(message) => {
-                self.endpoint.request.count(message, &mut items).map_err(|why| match why {
+                self.endpoint.request.count(message, &mut items).map_err(|error| match error {
                     shape::BadMessage::TooManyItems(field, max) => {
-                        status(&Invalid::new(field, format!("must have at most {max} items")))
+                        status(&InvalidField::new(field, format!("must have at most {max} items")))
                     }
-                    shape::BadMessage::Malformed => status(&BadMessage::Malformed),
+                    shape::BadMessage::Malformed => status(&MessageError::Malformed),
                 })?;
                 (message.len(), true)
             }
-            Err(BadMessage::Missing) => (declared_length(bytes), false),
-            Err(BadMessage::TooLong(max)) if !self.is_check_stream() => {
-                return Err(coded(
+            Err(MessageError::Missing) => (declared_length(bytes), false),
+            Err(MessageError::TooLong(max)) if !self.is_check_stream() => {
+                return Err(status_with_reason(
                     Status::out_of_range(format!("the message is larger than this method's limit of {max} bytes")),
                     reason!("body_too_large"),
                 ));
             }
-            Err(why) => return Err(status(&why)),
+            Err(error) => return Err(status(&error)),
         };
-        self.ticket.reserve_memory(memory_cost(length, items)).map_err(|why| status(&why))?;
-        Ok(is_whole.then_some(length))
+        self.ticket.reserve_memory(memory_cost(length, items)).map_err(|error| status(&error))?;
+        Ok(is_complete.then_some(length))
     }
 
-    fn append(&mut self, more: Bytes) {
-        let before = std::mem::take(&mut self.received);
-        if before.is_empty() {
-            self.received = more;
+    fn append(&mut self, chunk: Bytes) {
+        let buffered = std::mem::take(&mut self.received);
+        if buffered.is_empty() {
+            self.received = chunk;
             return;
         }
-        let mut both = before.try_into_mut().unwrap_or_else(|shared| BytesMut::from(&*shared));
+        let mut combined = buffered.try_into_mut().unwrap_or_else(|shared| BytesMut::from(&*shared));
         // The declared length is validated and reserved by now.
-        both.reserve((PREFIX + declared_length(&both)).saturating_sub(both.len()));
-        both.extend_from_slice(&more);
-        self.received = both.freeze();
+        combined.reserve((PREFIX_LEN + declared_length(&combined)).saturating_sub(combined.len()));
+        combined.extend_from_slice(&chunk);
+        self.received = combined.freeze();
     }
 
     fn poll_idle(&mut self, context: &mut Context<'_>) -> Poll<Status> {
         let limit = match self.endpoint {
-            Endpoint { weight: Weight::Probe, .. } => PROBE_IDLE,
-            Endpoint { is_upload: true, access: Access::Guarded(..), .. } => STREAM_IDLE,
-            _ => IDLE,
+            Endpoint { weight: Weight::Probe, .. } => PROBE_IDLE_TIMEOUT,
+            Endpoint { is_upload: true, access: Access::Guarded(..), .. } => STREAM_IDLE_TIMEOUT,
+            _ => IDLE_TIMEOUT,
         };
-        let idle = self.idle.get_or_insert_with(|| Box::pin(sleep(limit)));
+        let idle_timer = self.idle_timer.get_or_insert_with(|| Box::pin(sleep(limit)));
         if !std::mem::replace(&mut self.is_waiting, true) {
-            idle.as_mut().reset(Instant::now() + limit);
+            idle_timer.as_mut().reset(Instant::now() + limit);
         }
-        ready!(idle.as_mut().poll(context));
-        Poll::Ready(coded(
+        ready!(idle_timer.as_mut().poll(context));
+        Poll::Ready(status_with_reason(
             Status::unavailable(format!("the client sent nothing for {} seconds; start a new call", limit.as_secs())),
             reason!("timed_out"),
         ))
@@ -140,15 +141,15 @@ impl Body for GuardedBody {
                 return Poll::Ready(Some(Ok(Frame::data(self.received.split_to(valid)))));
             }
             let Poll::Ready(frame) = Pin::new(&mut self.body).poll_frame(context) else {
-                return self.poll_idle(context).map(|why| Some(Err(why)));
+                return self.poll_idle(context).map(|error| Some(Err(error)));
             };
             self.is_waiting = false;
             match frame {
-                // A client's trailers mean nothing.
+                // Client trailers are ignored.
                 Some(Ok(frame)) => self.append(frame.into_data().unwrap_or_default()),
-                Some(Err(why)) => return Poll::Ready(Some(Err(Status::from_error(why.into())))),
+                Some(Err(error)) => return Poll::Ready(Some(Err(Status::from_error(error.into())))),
                 None if self.received.is_empty() => return Poll::Ready(None),
-                None => return Poll::Ready(Some(Err(status(&BadMessage::Missing)))),
+                None => return Poll::Ready(Some(Err(status(&MessageError::Missing)))),
             }
         }
     }
@@ -156,5 +157,5 @@ impl Body for GuardedBody {
 
 /// The length in a message's prefix; 0 if the prefix is incomplete.
 fn declared_length(bytes: &[u8]) -> usize {
-    bytes.first_chunk::<PREFIX>().map_or(0, |&[_, a, b, c, d]| u32::from_be_bytes([a, b, c, d]) as usize)
+    bytes.first_chunk::<PREFIX_LEN>().map_or(0, |&[_, a, b, c, d]| u32::from_be_bytes([a, b, c, d]) as usize)
 }

@@ -1,15 +1,14 @@
-//! The gRPC form of the API: `dnc.v1`, with health and reflection.
+//! The gRPC API: `dnc.v1`, with health and reflection.
 //!
-//! UNKNOWN is an answer here, not an error:
-//! a status other than OK means that a request was wrong or a write did not happen. Start at
-//! [`services`].
+//! An UNKNOWN verdict is a successful response. A status other than OK means that a request was invalid or a write
+//! failed. Start at [`services`].
 
 mod bulk;
 mod check;
-mod direct;
 mod gate;
 mod guard;
 mod packed;
+mod shortcut;
 mod stream;
 
 use std::convert::Infallible;
@@ -19,7 +18,7 @@ use std::time::Duration;
 
 use dnc_api::Call;
 use dnc_api::grpc::{MAX_REQUEST_BYTES, Methods, status};
-use dnc_meta_client::trace::{Parent, TRACEPARENT};
+use dnc_meta_client::trace::{RemoteParent, TRACEPARENT};
 use dnc_pipeline::{Api, AuthError, Peer, Rejection, RequestHead, Ticket, bearer};
 use dnc_proto::endpoint::{self, NO_HANDLER, Weight};
 use dnc_proto::served::check_service_server::{self, CheckServiceServer};
@@ -36,13 +35,13 @@ use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
 use tower::Service;
 
-pub(crate) use self::direct::ShortcutHandler;
 use self::guard::GuardedBody;
-use super::admitted::{AdmittedBody, name_tenant};
+pub(crate) use self::shortcut::ShortcutHandler;
+use super::admitted::{AdmittedBody, add_tenant_headers};
 use super::heavy;
 use crate::State;
 
-/// All gRPC services. Checks are not looked for among the others, which costs about as much as judging one.
+/// All gRPC services. Checks bypass the route lookup, which costs about as much as evaluating a check.
 #[derive(Clone)]
 pub struct Services {
     state: State,
@@ -54,21 +53,21 @@ pub struct Services {
     peer: Arc<Peer>,
 }
 
-/// All gRPC services, and the handle by which health is told.
+/// Builds all gRPC services, and the handle that sets their health status.
 pub fn services(
     state: &State,
     services: &[Arc<dyn dnc_api::Service>],
 ) -> Result<(Services, HealthReporter), tonic_reflection::server::Error> {
     let (reporter, health) = tonic_health::server::health_reporter();
-    let described = || {
+    let reflection_builder = || {
         tonic_reflection::server::Builder::configure()
             .register_encoded_file_descriptor_set(v1::DESCRIPTORS)
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
     };
-    // Many tools ask by the older version alone.
-    let (reflection, older_reflection) = (described().build_v1()?, described().build_v1alpha()?);
+    // Many tools support only v1alpha.
+    let (reflection, reflection_v1alpha) = (reflection_builder().build_v1()?, reflection_builder().build_v1alpha()?);
     let mut routes = Routes::builder();
-    routes.add_service(health).add_service(reflection).add_service(older_reflection);
+    routes.add_service(health).add_service(reflection).add_service(reflection_v1alpha);
     let mut methods = Methods::default();
     methods.add(gate::PATH, Box::new(|call, request| gate::gate(call, request).boxed()));
     services.iter().cloned().for_each(|service| service.grpc(&mut methods));
@@ -93,28 +92,28 @@ impl Services {
         Self { peer, ..self.clone() }
     }
 
-    /// Has the pipeline admit a request, and runs its handler.
+    /// Admits a request through the pipeline, and runs its handler.
     async fn respond(mut self, request: Request<Incoming>, request_id: &str) -> Result<Response<Body>, Rejection> {
         let (path, headers) = (request.uri().path(), request.headers());
-        let text = |name: &str| headers.get(name).map(HeaderValue::as_bytes);
+        let header_bytes = |name: &str| headers.get(name).map(HeaderValue::as_bytes);
         let check_method =
             path.strip_prefix('/').and_then(|path| path.strip_prefix(check_service_server::SERVICE_NAME));
         let (is_stream, is_check) =
             (check_method == Some(stream::METHOD), check_method.is_some_and(|it| it.starts_with('/')));
-        let (endpoint, parent) = (endpoint::find("POST", path), Parent::named(text(TRACEPARENT)));
+        let (endpoint, parent) = (endpoint::find("POST", path), RemoteParent::from_header(header_bytes(TRACEPARENT)));
         let ticket = self.state.pipeline.admit(RequestHead {
             api: if is_stream { Api::Stream } else { Api::Grpc },
             endpoint,
             peer: &self.peer,
-            credential: text(header::AUTHORIZATION.as_str()).map(bearer),
-            tenant: text(TENANT_KEY),
+            credential: header_bytes(header::AUTHORIZATION.as_str()).map(bearer),
+            tenant: header_bytes(TENANT_KEY),
             request_id,
             timeout: timeout(headers).filter(|_| !is_stream),
         })?;
         let guarded = |body| GuardedBody::new(body, ticket.clone(), endpoint.unwrap_or(&NO_HANDLER));
         let mut request = request.map(guarded);
         request.extensions_mut().insert(ticket.clone());
-        let handler = parent.clone().around(async {
+        let handler = parent.clone().scope(async {
             let Ok(response) = if is_stream {
                 Ok(stream::serve(&self.state, &ticket, request, parent))
             } else if is_check {
@@ -127,7 +126,7 @@ impl Services {
                 };
                 let response = method.serve(call, request.map(Body::new)).map(Ok);
                 if endpoint.is_some_and(|endpoint| endpoint.weight == Weight::Heavy) {
-                    ticket.take_turns(heavy::answer(response)).await.map(|response| response.map(Body::new))
+                    ticket.run_cpu_limited(heavy::run(response)).await.map(|response| response.map(Body::new))
                 } else {
                     response.await
                 }
@@ -137,8 +136,8 @@ impl Services {
             response
         });
         let mut response = ticket.run(handler).await?;
-        name_tenant(&ticket, response.headers_mut());
-        Ok(response.map(|body| Body::new(AdmittedBody::new(body, ticket, key_ended))))
+        add_tenant_headers(&ticket, response.headers_mut());
+        Ok(response.map(|body| Body::new(AdmittedBody::new(body, ticket, auth_error_trailers))))
     }
 }
 
@@ -154,12 +153,12 @@ impl Service<Request<Incoming>> for Services {
     fn call(&mut self, mut request: Request<Incoming>) -> Self::Future {
         // Assigned here, so that every response has it, including rejections.
         let request_id = dnc_pipeline::request_id(request.headers().get(REQUEST_ID_KEY).map(HeaderValue::as_bytes));
-        let value = HeaderValue::from_str(&request_id).expect("an id is printable");
+        let value = HeaderValue::from_str(&request_id).expect("request IDs are printable");
         request.headers_mut().insert(REQUEST_ID_KEY, value.clone());
         let services = self.clone();
         async move {
             let response = services.respond(request, &request_id).await;
-            let mut response = response.unwrap_or_else(|why| status(&why).into_http());
+            let mut response = response.unwrap_or_else(|error| status(&error).into_http());
             response.headers_mut().entry(REQUEST_ID_KEY).or_insert(value);
             Ok(response)
         }
@@ -169,9 +168,9 @@ impl Service<Request<Incoming>> for Services {
 
 /// The trailers of a stream whose key expired or was revoked.
 #[allow(clippy::result_large_err)] // tonic's own error type.
-fn key_ended(why: AuthError) -> Result<Frame<Bytes>, Status> {
+fn auth_error_trailers(error: AuthError) -> Result<Frame<Bytes>, Status> {
     let mut trailers = HeaderMap::new();
-    status(&why).add_header(&mut trailers)?;
+    status(&error).add_header(&mut trailers)?;
     Ok(Frame::trailers(trailers))
 }
 
@@ -181,15 +180,15 @@ fn timeout(headers: &HeaderMap) -> Option<Duration> {
 }
 
 /// A request's ticket and message.
-fn admitted<M>(request: tonic::Request<M>) -> (Ticket, M) {
+fn split_request<M>(request: tonic::Request<M>) -> (Ticket, M) {
     let (_, mut extensions, message) = request.into_parts();
     (extensions.remove().expect("`Services` admits every request"), message)
 }
 
-/// Tells health whether this router can answer.
-pub async fn report(reporter: &HealthReporter, ready: bool) {
+/// Sets the health status of every service.
+pub async fn report_health(reporter: &HealthReporter, ready: bool) {
     let status = if ready { ServingStatus::Serving } else { ServingStatus::NotServing };
-    // The empty name is the whole process.
+    // The empty name means the whole server.
     for service in [""].iter().chain(dnc_proto::endpoint::SERVICES) {
         reporter.set_service_status(service, status).await;
     }

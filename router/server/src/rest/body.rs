@@ -12,12 +12,12 @@ use futures::TryStreamExt;
 
 /// The largest body of a bulk write.
 const MAX_BULK_BYTES: usize = 16 << 20;
-/// The time for receiving a body.
-const READ: Duration = Duration::from_secs(20);
-/// How long the rest of a refused body is read.
-const LINGER: Duration = Duration::from_secs(2);
+/// The time limit for receiving a whole body.
+const READ_TIMEOUT: Duration = Duration::from_secs(20);
+/// The time limit for discarding the rest of a rejected body.
+const DISCARD_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The body in memory. A file upload stays a stream, and has limits of its own.
+/// Buffers the body in memory. A file upload stays a stream, and has its own limits.
 #[expect(clippy::result_large_err, reason = "a Problem is returned once per request")]
 pub async fn receive(body: Body, endpoint: &Endpoint, ticket: &Ticket, settings: &Settings) -> Result<Body, Problem> {
     if endpoint.is_upload || endpoint.path.is_empty() || body.is_end_stream() {
@@ -26,9 +26,9 @@ pub async fn receive(body: Body, endpoint: &Endpoint, ticket: &Ticket, settings:
     let max = if endpoint.weight == Weight::Heavy { MAX_BULK_BYTES } else { settings.max_body_bytes };
     let admit = |bytes: usize, items: ItemCount| match bytes {
         _ if bytes > max => Err(Problem::too_large(max)),
-        _ => ticket.reserve_memory(memory_cost(bytes, items)).map_err(|why| match why {
-            Rejection::TooLarge(why) => Problem::too_many_items(why),
-            why => Problem::of(&why),
+        _ => ticket.reserve_memory(memory_cost(bytes, items)).map_err(|error| match error {
+            Rejection::TooLarge(error) => Problem::too_many_items(error),
+            error => Problem::from_failure(&error),
         }),
     };
     let declared = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
@@ -44,18 +44,19 @@ pub async fn receive(body: Body, endpoint: &Endpoint, ticket: &Ticket, settings:
         }
         Ok(bytes)
     };
-    match tokio::time::timeout(READ, read).await.map_err(|_| Problem::too_slow())? {
+    match tokio::time::timeout(READ_TIMEOUT, read).await.map_err(|_| Problem::timed_out())? {
         Ok(bytes) => admit(bytes.len(), count_items(&bytes)).map(|()| Body::from(bytes)),
         Err(problem) => {
             if declared <= MAX_BULK_BYTES {
-                _ = tokio::time::timeout(LINGER, discard(chunks)).await;
+                _ = tokio::time::timeout(DISCARD_TIMEOUT, discard(chunks)).await;
             }
             Err(problem)
         }
     }
 }
 
-/// Reads the rest of a refused body. A client that is still sending would otherwise get a broken pipe instead of the response.
+/// Reads the rest of a rejected body. A client that is still sending would otherwise get a broken pipe instead of the
+/// response.
 async fn discard(mut chunks: BodyDataStream) {
     let mut bytes = 0;
     while bytes <= MAX_BULK_BYTES

@@ -3,18 +3,17 @@
 use dnc_core::verdict::Verdict;
 use dnc_pipeline::BulkResult;
 use dnc_proto::json::CheckAnswer;
-use dnc_read::answer::{JsonWriter, invalid_number, malformed};
+use dnc_read::response::{JsonWriter, invalid_number, malformed};
 use jiff::Timestamp;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// The start of the response.
-const WHOLE: &str = r#"{"results":["#;
+const RESPONSE_PREFIX: &str = r#"{"results":["#;
 
 /// The response to a bulk check.
 #[derive(Serialize, ToSchema)]
 #[schema(as = BulkAnswer)]
-pub struct BulkShown<'a> {
+pub struct BulkResponse<'a> {
     /// One result per number, in request order.
     results: Vec<CheckAnswer<'a>>,
     total_checked: usize,
@@ -31,46 +30,46 @@ pub struct BulkShown<'a> {
     call_id: &'a str,
 }
 
-/// A [`BulkShown`] of what was judged of these texts, written.
-pub fn write(judged: &BulkResult, texts: &[String], call_id: &str) -> Vec<u8> {
-    let mut json = Vec::with_capacity(texts.len() * JsonWriter::USUAL_BYTES);
-    json.extend_from_slice(WHOLE.as_bytes());
+/// Serializes the results for `inputs` in the format of [`BulkResponse`].
+pub fn write(results: &BulkResult, inputs: &[String], call_id: &str) -> Vec<u8> {
+    let mut json = Vec::with_capacity(inputs.len() * JsonWriter::TYPICAL_BYTES);
+    json.extend_from_slice(RESPONSE_PREFIX.as_bytes());
     let (mut clear, mut unknown, mut errors) = (0, 0, 0);
-    let writer = JsonWriter::new(judged.revision, judged.checked_at, "");
-    for (at, (item, text)) in judged.items.iter().zip(texts).enumerate() {
-        if at > 0 {
+    let writer = JsonWriter::new(results.revision, results.checked_at, "");
+    for (index, (item, input)) in results.items.iter().zip(inputs).enumerate() {
+        if index > 0 {
             json.push(b',');
         }
         match item {
-            Ok(answer) => {
-                clear += usize::from(answer.verdict() == Verdict::Clear);
-                unknown += usize::from(matches!(answer.verdict(), Verdict::Unknown(_)));
-                writer.write(answer, &mut json);
+            Ok(result) => {
+                clear += usize::from(result.verdict() == Verdict::Clear);
+                unknown += usize::from(matches!(result.verdict(), Verdict::Unknown(_)));
+                writer.write(result, &mut json);
             }
-            Err(why) => {
+            Err(error) => {
                 errors += 1;
-                let (why, none) = (invalid_number(*why), String::new());
-                let answer = malformed(text, why, none, judged.revision, judged.checked_at);
-                json.extend_from_slice(plain(&CheckAnswer::of(&answer)).as_bytes());
+                let (error, correlation_id) = (invalid_number(*error), String::new());
+                let result = malformed(input, error, correlation_id, results.revision, results.checked_at);
+                json.extend_from_slice(to_json(&CheckAnswer::of(&result)).as_bytes());
             }
         }
     }
-    let around = plain(&BulkShown {
+    let envelope = to_json(&BulkResponse {
         results: Vec::new(),
-        total_checked: texts.len(),
-        total_on_list: texts.len() - clear,
+        total_checked: inputs.len(),
+        total_on_list: inputs.len() - clear,
         total_unknown: unknown,
         total_errors: errors,
-        revision: judged.revision,
-        checked_at: judged.checked_at,
+        revision: results.revision,
+        checked_at: results.checked_at,
         call_id,
     });
-    json.extend_from_slice(around.strip_prefix(WHOLE).expect("the results come first").as_bytes());
+    json.extend_from_slice(envelope.strip_prefix(RESPONSE_PREFIX).expect("the results come first").as_bytes());
     json
 }
 
-fn plain(shown: &impl Serialize) -> String {
-    serde_json::to_string(shown).expect("texts and numbers can be written")
+fn to_json(value: &impl Serialize) -> String {
+    serde_json::to_string(value).expect("strings and integers always serialize")
 }
 
 #[cfg(test)]
@@ -79,41 +78,42 @@ mod tests {
 
     use dnc_cluster::testing::{clear, listed, number};
     use dnc_core::number::NumberError;
-    use dnc_core::verdict::Judgement;
-    use dnc_read::answer::Answer;
-    use dnc_read::judgement::SharedJudgement;
+    use dnc_core::verdict::Evaluation;
+    use dnc_read::evaluation::SharedEvaluation;
+    use dnc_read::response::NumberResult;
 
     use super::*;
 
     #[test]
-    fn what_is_copied_is_what_would_be_written_for_each_number() {
+    fn fast_writer_matches_serde() {
         let (revision, checked_at) = (7, Timestamp::UNIX_EPOCH);
-        let judgements = [listed("federal"), clear("federal"), Judgement::unavailable()]
-            .map(|judgement| Arc::new(SharedJudgement::from(judgement)));
-        let texts: Vec<String> =
-            (0..20).map(|at| if at % 5 == 4 { format!("no \"{at}\"") } else { format!("20155501{at:02}") }).collect();
-        let item = |(at, text): (usize, &String)| match at % 5 {
+        let evaluations = [listed("federal"), clear("federal"), Evaluation::unavailable()]
+            .map(|evaluation| Arc::new(SharedEvaluation::from(evaluation)));
+        let inputs: Vec<String> = (0..20)
+            .map(|index| if index % 5 == 4 { format!("no \"{index}\"") } else { format!("20155501{index:02}") })
+            .collect();
+        let item = |(index, input): (usize, &String)| match index % 5 {
             4 => Err(NumberError::Letter),
-            _ => Ok(Answer {
-                number: number(text),
-                judged: Arc::clone(&judgements[at % 3]),
+            _ => Ok(NumberResult {
+                number: number(input),
+                evaluation: Arc::clone(&evaluations[index % 3]),
                 revision,
                 checked_at,
                 policy: Default::default(),
             }),
         };
-        let judged = BulkResult { revision, checked_at, items: texts.iter().enumerate().map(item).collect() };
-        let answers: Vec<_> = judged
+        let results = BulkResult { revision, checked_at, items: inputs.iter().enumerate().map(item).collect() };
+        let messages: Vec<_> = results
             .items
             .iter()
-            .zip(&texts)
-            .map(|(item, text)| match item {
-                Ok(answer) => answer.clone().into_message(String::new()),
-                Err(why) => malformed(text, invalid_number(*why), String::new(), revision, checked_at),
+            .zip(&inputs)
+            .map(|(item, input)| match item {
+                Ok(result) => result.clone().into_message(String::new()),
+                Err(error) => malformed(input, invalid_number(*error), String::new(), revision, checked_at),
             })
             .collect();
-        let whole = BulkShown {
-            results: answers.iter().map(CheckAnswer::of).collect(),
+        let expected = BulkResponse {
+            results: messages.iter().map(CheckAnswer::of).collect(),
             total_checked: 20,
             total_on_list: 15,
             total_unknown: 5,
@@ -122,6 +122,6 @@ mod tests {
             checked_at,
             call_id: "a \"call\"",
         };
-        assert_eq!(String::from_utf8_lossy(&write(&judged, &texts, whole.call_id)), plain(&whole));
+        assert_eq!(String::from_utf8_lossy(&write(&results, &inputs, expected.call_id)), to_json(&expected));
     }
 }

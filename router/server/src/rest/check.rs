@@ -10,17 +10,17 @@ use dnc_core::verdict::Verdict;
 use dnc_pipeline::{CallDetails, GateDecision, RequestContext, Ticket};
 use dnc_proto::json::CheckAnswer;
 use dnc_proto::v1;
-use dnc_read::answer::{JsonWriter, invalid_number};
+use dnc_read::response::{JsonWriter, invalid_number};
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::bulk::{self, BulkShown};
+use super::bulk::{self, BulkResponse};
 use crate::State;
 
 /// The header in which the gate returns the verdict.
-pub const VERDICT: &str = "dnc-verdict";
+pub const VERDICT_HEADER: &str = "dnc-verdict";
 
 /// Declares a request with its own fields and those that describe the call. `flatten` cannot reject unknown fields.
 macro_rules! call_request {
@@ -112,12 +112,12 @@ call_request! {
 
 /// The routes that read a body.
 pub fn routes() -> OpenApiRouter<State> {
-    OpenApiRouter::new().routes(routes!(one)).routes(routes!(many))
+    OpenApiRouter::new().routes(routes!(check_one)).routes(routes!(check_bulk))
 }
 
 /// The routes without a body. They need no time limit besides the pipeline's deadline.
 pub fn bodiless_routes() -> OpenApiRouter<State> {
-    OpenApiRouter::new().routes(routes!(one_by_path)).routes(routes!(pass))
+    OpenApiRouter::new().routes(routes!(check_by_path)).routes(routes!(pass_gate))
 }
 
 /// Checks the number in the path.
@@ -129,7 +129,7 @@ pub fn bodiless_routes() -> OpenApiRouter<State> {
     params(("phone" = PhoneText, Path, description = "The phone number."), CheckParams, TenantHeader),
     responses((status = 200, description = "The verdict.", body = CheckAnswer<'static>))
 )]
-async fn one_by_path(
+async fn check_by_path(
     Call { ticket, .. }: Call,
     PhonePath(phone): PhonePath,
     Params(params): Params<CheckParams>,
@@ -137,7 +137,7 @@ async fn one_by_path(
     by_path(&ticket, &phone, params).await
 }
 
-/// The response to a check by path.
+/// Handles a check of the number in the path.
 pub async fn by_path(ticket: &Ticket, phone: &str, params: CheckParams) -> Result<Response, Problem> {
     check(ticket.context(params.into()).map_err(Problem::in_parameters)?, phone, "phone").await
 }
@@ -152,7 +152,7 @@ pub async fn by_path(ticket: &Ticket, phone: &str, params: CheckParams) -> Resul
     request_body = CheckBody,
     responses((status = 200, description = "The verdict.", body = CheckAnswer<'static>))
 )]
-async fn one(Call { ticket, .. }: Call, Body(mut body): Body<CheckBody>) -> Result<Response, Problem> {
+async fn check_one(Call { ticket, .. }: Call, Body(mut body): Body<CheckBody>) -> Result<Response, Problem> {
     let phone_number = std::mem::take(&mut body.phone_number);
     let context = ticket.context(body.into()).map_err(Problem::in_body)?;
     check(context, &phone_number, "#/phone_number").await
@@ -166,9 +166,9 @@ async fn one(Call { ticket, .. }: Call, Body(mut body): Body<CheckBody>) -> Resu
     tag = "check",
     params(TenantHeader),
     request_body = BulkBody,
-    responses((status = 200, description = "The verdicts.", body = BulkShown<'static>))
+    responses((status = 200, description = "The verdicts.", body = BulkResponse<'static>))
 )]
-async fn many(Call { ticket, .. }: Call, Body(mut body): Body<BulkBody>) -> Result<Response, Problem> {
+async fn check_bulk(Call { ticket, .. }: Call, Body(mut body): Body<BulkBody>) -> Result<Response, Problem> {
     let (phone_numbers, call_later) = (std::mem::take(&mut body.phone_numbers), body.call_later);
     let context = ticket.context(CallDetails { call_later, ..body.into() }).map_err(Problem::in_body)?;
     let result = context.check_bulk("phone_numbers", phone_numbers.iter().map(String::as_str)).await;
@@ -195,7 +195,7 @@ async fn many(Call { ticket, .. }: Call, Body(mut body): Body<BulkBody>) -> Resu
             key lacks permission."),
     )
 )]
-async fn pass(
+async fn pass_gate(
     Call { ticket, .. }: Call,
     PhonePath(phone): PhonePath,
     Params(params): Params<CheckParams>,
@@ -203,24 +203,23 @@ async fn pass(
     gate(&ticket, &phone, params).await
 }
 
-/// The response of the gate.
+/// Handles a gate request, which allows or denies a phone call.
 pub async fn gate(ticket: &Ticket, phone: &str, params: CheckParams) -> Result<Response, Problem> {
     let context = ticket.context(params.into()).map_err(Problem::in_parameters)?;
-    let number = PhoneNumber::parse(phone).map_err(|why| Problem::call_stopped(invalid_number(why).message))?;
-    let GateDecision { passes, answer } = context.gate(number).await.map_err(Problem::in_parameters)?;
-    let judgement = answer.judged.judgement();
+    let number = PhoneNumber::parse(phone).map_err(|error| Problem::call_blocked(invalid_number(error).message))?;
+    let GateDecision { allowed: passes, result } = context.gate(number).await.map_err(Problem::in_parameters)?;
+    let evaluation = result.evaluation.evaluation();
     let mut response = match passes {
-        true => (StatusCode::NO_CONTENT, with_headers(Default::default())).into_response(),
-        false => {
-            Problem::call_stopped(format!("{}: {}", judgement.verdict, judgement.grounds().join(", "))).into_response()
-        }
+        true => (StatusCode::NO_CONTENT, new_response(Default::default())).into_response(),
+        false => Problem::call_blocked(format!("{}: {}", evaluation.verdict, evaluation.reason_codes().join(", ")))
+            .into_response(),
     };
-    let verdict = match judgement.verdict {
+    let verdict = match evaluation.verdict {
         Verdict::Clear => HeaderValue::from_static("CLEAR"),
         other => HeaderValue::try_from(other.to_string()).expect("a verdict is plain text"),
     };
-    response.headers_mut().insert(const { HeaderName::from_static(VERDICT) }, verdict);
-    if let Some(hours) = answer.policy.hours.as_ref().map(|hours| hours.message()) {
+    response.headers_mut().insert(const { HeaderName::from_static(VERDICT_HEADER) }, verdict);
+    if let Some(hours) = result.policy.hours.as_ref().map(|hours| hours.message()) {
         let (name, time) = match hours.allowed {
             true => (const { HeaderName::from_static("dnc-until") }, &hours.until),
             false => (const { HeaderName::from_static("dnc-next-allowed") }, &hours.next_allowed),
@@ -235,22 +234,22 @@ pub async fn gate(ticket: &Ticket, phone: &str, params: CheckParams) -> Result<R
 /// Checks one number. `pointer` names its position in the request, for the error if it is invalid.
 async fn check(context: RequestContext, text: &str, pointer: &str) -> Result<Response, Problem> {
     let number =
-        PhoneNumber::parse(text).map_err(|why| Problem::not_a_number(pointer, &invalid_number(why).message))?;
-    let answer = context.check(number).await.map_err(Problem::in_parameters)?;
-    let mut body = Vec::with_capacity(JsonWriter::USUAL_BYTES);
-    JsonWriter::new(answer.revision, answer.checked_at, context.call_id()).write(&answer, &mut body);
+        PhoneNumber::parse(text).map_err(|error| Problem::invalid_number(pointer, &invalid_number(error).message))?;
+    let result = context.check(number).await.map_err(Problem::in_parameters)?;
+    let mut body = Vec::with_capacity(JsonWriter::TYPICAL_BYTES);
+    JsonWriter::new(result.revision, result.checked_at, context.call_id()).write(&result, &mut body);
     Ok(json(body))
 }
 
-/// A response with room for all the headers that it will get.
-fn with_headers(body: axum::body::Body) -> Response {
+/// A response with capacity reserved for all the headers that it will get.
+fn new_response(body: axum::body::Body) -> Response {
     let mut response = Response::new(body);
     response.headers_mut().reserve(12);
     response
 }
 
 fn json(body: Vec<u8>) -> Response {
-    let mut response = with_headers(body.into());
+    let mut response = new_response(body.into());
     response.headers_mut().insert(CONTENT_TYPE, const { HeaderValue::from_static("application/json") });
     response
 }

@@ -12,7 +12,7 @@ use dnc_api::rest::{Params, Problem};
 use dnc_pipeline::{Peer, Ticket};
 use dnc_proto::endpoint::{self, Endpoint};
 
-use super::{check, frame};
+use super::{check, lifecycle};
 use crate::State;
 
 const PARAMETER: &str = "{phone}";
@@ -28,7 +28,7 @@ pub enum Route {
 }
 
 impl Route {
-    pub fn of(request: &Request) -> Option<Self> {
+    pub fn for_request(request: &Request) -> Option<Self> {
         if request.method() != Method::GET || request.headers().contains_key(header::ORIGIN) {
             return None;
         }
@@ -45,7 +45,7 @@ impl Route {
 
     pub async fn serve(self, state: &State, peer: &Peer, request: Request) -> Response {
         let route = (PATTERNS[self as usize], ENDPOINTS[self as usize]);
-        frame::serve(state, peer, route, request, |request, ticket| async move {
+        lifecycle::serve(state, peer, route, request, |request, ticket| async move {
             self.handle(request.into_parts().0.uri, ticket).await.into_response()
         })
         .await

@@ -2,56 +2,56 @@
 
 use std::time::Duration;
 
-use axum::extract::{Request, State as Shared};
+use axum::extract::{Request, State as StateExtractor};
 use axum::http::Method;
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use dnc_api::Settings;
 use dnc_api::rest::Problem;
-use dnc_core::failure::{Failure, Kind};
+use dnc_core::failure::{Failure, FailureKind};
 use dnc_diagnostic::{Diagnose, Reason, reason};
 
 use crate::State;
 
-/// What a room's own limit is given more, so that its own words are heard: it knows best what was done.
-const MARGIN: Duration = Duration::from_secs(2);
+/// Added to the services' own timeouts so that theirs expire first: a service can report more precisely what was
+/// applied.
+const TIMEOUT_MARGIN: Duration = Duration::from_secs(2);
 
-/// Paths below this one change nothing, by whatever method they are asked.
-const CHECKS: &str = "/api/v1/dnc/check";
+/// Paths with this prefix are read-only, whatever the HTTP method.
+const CHECK_PATH_PREFIX: &str = "/api/v1/dnc/check";
 
-/// A write that was cut off.
+/// A write timed out, and may or may not have been applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the request timed out and may have been applied; it is safe to retry with the same request ID")]
-struct MaybeDone;
+struct WriteTimeoutError;
 
-impl Failure for MaybeDone {
-    fn kind(&self) -> Kind {
-        Kind::Unavailable
+impl Failure for WriteTimeoutError {
+    fn kind(&self) -> FailureKind {
+        FailureKind::Unavailable
     }
 }
 
-/// Limits the time of a request that neither sends nor receives for long. Its body has been read by now.
-pub async fn timely(Shared(state): Shared<State>, request: Request, next: Next) -> Response {
+/// Middleware that applies the timeout to routes that are not long-running. The body has already been read.
+pub async fn enforce_timeout(StateExtractor(state): StateExtractor<State>, request: Request, next: Next) -> Response {
     let path = request.uri().path();
     let limit = time_limit(&state.settings);
-    let changes = changes(request.method(), path);
+    let is_write = is_write(request.method(), path);
     match tokio::time::timeout(limit, next.run(request)).await {
         Ok(response) => response,
-        Err(_) if changes => Problem::of(&MaybeDone).into_response(),
-        Err(_) => Problem::too_slow().into_response(),
+        Err(_) if is_write => Problem::from_failure(&WriteTimeoutError).into_response(),
+        Err(_) => Problem::timed_out().into_response(),
     }
 }
 
 fn time_limit(settings: &Settings) -> Duration {
-    settings.check_deadline.max(settings.write_deadline) + MARGIN
+    settings.check_deadline.max(settings.write_deadline) + TIMEOUT_MARGIN
 }
 
-/// Whether the request may leave something changed.
-fn changes(method: &Method, path: &str) -> bool {
-    !method.is_safe() && !path.starts_with(CHECKS)
+fn is_write(method: &Method, path: &str) -> bool {
+    !method.is_safe() && !path.starts_with(CHECK_PATH_PREFIX)
 }
 
-impl Diagnose for MaybeDone {
+impl Diagnose for WriteTimeoutError {
     fn reason(&self) -> Reason {
         reason!("outcome_unknown")
     }
@@ -62,17 +62,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_request_is_cut_off_before_its_service_times_out() {
+    fn timeout_exceeds_the_service_deadline() {
         let settings = crate::testing::settings();
         assert!(time_limit(&settings) > settings.write_deadline);
     }
 
     #[test]
-    fn only_what_changes_something_may_have_been_done() {
-        assert!(changes(&Method::POST, "/api/v1/dnc/suppression"));
-        assert!(changes(&Method::DELETE, "/api/v1/dnc/internal/2015550100"));
-        assert!(!changes(&Method::POST, "/api/v1/dnc/check/bulk"));
-        assert!(!changes(&Method::GET, "/api/v1/dnc/registries"));
-        assert!(MaybeDone.to_string().contains("may have been applied"));
+    fn only_writes_have_an_unknown_outcome() {
+        assert!(is_write(&Method::POST, "/api/v1/dnc/suppression"));
+        assert!(is_write(&Method::DELETE, "/api/v1/dnc/internal/2015550100"));
+        assert!(!is_write(&Method::POST, "/api/v1/dnc/check/bulk"));
+        assert!(!is_write(&Method::GET, "/api/v1/dnc/registries"));
+        assert!(WriteTimeoutError.to_string().contains("may have been applied"));
     }
 }

@@ -1,18 +1,17 @@
-//! The REST form of the API, under `/api/v1/dnc`, that of the operators under `/api/v1/cluster`, and the process's own pages: `/metrics`,
-//! `/healthz`, `/readyz`, the console. [`openapi`] describes the API, and says how a handler gets into the
-//! description.
+//! The REST API: `/api/v1/dnc` for clients, `/api/v1/cluster` for operators, and the process's own endpoints
+//! (`/metrics`, `/healthz`, `/readyz` and the console). [`openapi`] builds the API's description, and explains how to
+//! add a handler to it.
 //!
-//! Whatever goes wrong, a path that does not exist
-//! included, is answered as `application/problem+json` (RFC 9457). Nothing here logs a path or a
-//! body: they hold phone numbers. Start at [`router`].
+//! Every error, including an unknown path, is returned as `application/problem+json` (RFC 9457). Paths and bodies are
+//! never logged, because they contain phone numbers. Start at [`router`].
 
 mod body;
 mod browser;
 mod bulk;
 mod check;
-mod claim;
 mod direct;
-mod frame;
+mod idempotency;
+mod lifecycle;
 mod limits;
 mod openapi;
 mod process;
@@ -32,7 +31,7 @@ use utoipa_axum::router::OpenApiRouter;
 
 use crate::State;
 
-/// Writes the process's metrics in Prometheus' text form.
+/// Renders the process's metrics in the Prometheus text format.
 pub type Metrics = Arc<dyn Fn() -> String + Send + Sync>;
 
 /// The REST service.
@@ -45,7 +44,7 @@ pub struct App {
 impl App {
     /// Serves a request from a client.
     pub async fn respond(&self, peer: &Arc<Peer>, mut request: Request) -> Response {
-        if let Some(route) = direct::Route::of(&request) {
+        if let Some(route) = direct::Route::for_request(&request) {
             return route.serve(&self.state, peer, request).await;
         }
         request.extensions_mut().insert(Arc::clone(peer));
@@ -66,18 +65,19 @@ pub fn routes(state: &State, services: &[Arc<dyn Service>]) -> Routes {
 /// The REST API of these services. `pages` are served as they are, without a key.
 pub fn router(state: State, services: &[Arc<dyn Service>], metrics: Metrics, pages: Router) -> App {
     let Routes { brief, keyed, long, interceptors } = routes(&state, services);
-    let timely = middleware::from_fn_with_state(state.clone(), limits::timely);
-    let covered = middleware::from_fn_with_state(state.clone(), claim::covered);
-    let routes = merged(brief).merge(merged(keyed).layer(covered)).layer(timely).merge(merged(long));
-    let app = openapi::split(routes.merge(process::routes(metrics).with_state(state.clone())), &state.settings)
+    let timeout_layer = middleware::from_fn_with_state(state.clone(), limits::enforce_timeout);
+    let idempotency_layer = middleware::from_fn_with_state(state.clone(), idempotency::reject_reused_key);
+    let routes =
+        merge_all(brief).merge(merge_all(keyed).layer(idempotency_layer)).layer(timeout_layer).merge(merge_all(long));
+    let app = openapi::into_router(routes.merge(process::routes(metrics).with_state(state.clone())), &state.settings)
         .fallback(async || Problem::not_found("no endpoint has this path"))
         .method_not_allowed_fallback(async || Problem::method_not_allowed())
-        .layer(middleware::from_fn_with_state((state.clone(), interceptors.into()), frame::routed));
+        .layer(middleware::from_fn_with_state((state.clone(), interceptors.into()), lifecycle::serve_routed));
     let app = browser::with_cors(app, &state.settings.allowed_origins);
-    // People and programs put a slash behind a path, or leave it out.
+    // Accept paths with or without a trailing slash.
     App { state, routes: NormalizePath::trim_trailing_slash(app.merge(pages)) }
 }
 
-fn merged(parts: Vec<OpenApiRouter>) -> OpenApiRouter {
+fn merge_all(parts: Vec<OpenApiRouter>) -> OpenApiRouter {
     parts.into_iter().fold(OpenApiRouter::new(), OpenApiRouter::merge)
 }

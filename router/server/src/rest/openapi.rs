@@ -15,18 +15,18 @@ use utoipa::openapi::path::{Operation, Parameter, ParameterBuilder, ParameterIn}
 use utoipa::openapi::schema::{Components, ObjectBuilder, Schema, SchemaType, Type};
 use utoipa::openapi::tag::TagBuilder;
 use utoipa::openapi::{
-    Content, Header, InfoBuilder, LicenseBuilder, OpenApi, PathItem, Ref, RefOr, Required, Response as Described,
+    Content, Header, InfoBuilder, LicenseBuilder, OpenApi, PathItem, Ref, RefOr, Required, Response as ResponseSpec,
 };
 use utoipa::{PartialSchema, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 
-/// Where the document is.
-pub const DOCUMENT: &str = "/api/v1/openapi.json";
+/// The path of the OpenAPI document.
+pub const DOCUMENT_PATH: &str = "/api/v1/openapi.json";
 
-/// Where the page is.
-pub const PAGE: &str = "/api/v1/docs";
+/// The path of the page for browsing it.
+pub const PAGE_PATH: &str = "/api/v1/docs";
 
-/// What operations are sorted by, and what each is about.
+/// The tags that group operations, with their descriptions.
 pub const TAGS: [(&str, &str); 15] = [
     ("check", "Check phone numbers against the Do Not Call (DNC) lists."),
     ("gate", "Allow or deny each call, and roll out the enforcement of registries gradually."),
@@ -48,56 +48,57 @@ pub const TAGS: [(&str, &str); 15] = [
     ("process", "This router's liveness, readiness and metrics."),
 ];
 
-const ABOUT: &str = "Call a number only if its verdict is `CLEAR`. If the cluster requires an API key, send it as \
+const API_DESCRIPTION: &str = "Call a number only if its verdict is `CLEAR`. If the cluster requires an API key, send it as \
     `authorization: Bearer dnck_...` or in `x-api-key`. Errors are returned as `application/problem+json` (RFC 9457), \
     with a stable, machine-readable `code`. You can retry a request that returned 408, 429 or 503, or got no \
     response. A write that accepts an `Idempotency-Key` is applied once per key. An empty parameter is treated as \
     omitted.";
 
-/// Splits the routes into what serves them and what describes them, completed.
-pub fn split(routes: OpenApiRouter, settings: &Settings) -> Router {
-    let (router, described) = routes.split_for_parts();
-    let document = document(described, settings);
-    let text = Bytes::from(document.to_json().expect("a document of texts and numbers is JSON"));
+/// Converts the annotated routes to a router that also serves their OpenAPI document and its page.
+pub fn into_router(routes: OpenApiRouter, settings: &Settings) -> Router {
+    let (router, spec) = routes.split_for_parts();
+    let document = document(spec, settings);
+    let text = Bytes::from(document.to_json().expect("an OpenAPI document always serializes"));
     router
-        .route(DOCUMENT, get(async move || ([(header::CONTENT_TYPE, "application/json")], text)))
-        .route(PAGE, get(page))
+        .route(DOCUMENT_PATH, get(async move || ([(header::CONTENT_TYPE, "application/json")], text)))
+        .route(PAGE_PATH, get(page))
 }
 
-/// The page: it shows the document, and loads nothing else.
+/// Serves the page that displays the document. It loads nothing else.
 async fn page() -> Response {
-    const POLICY: &str = "default-src 'none'; connect-src 'self'; script-src 'unsafe-inline'; style-src 'unsafe-inline'; \
+    const CSP: &str = "default-src 'none'; connect-src 'self'; script-src 'unsafe-inline'; style-src 'unsafe-inline'; \
         base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
     let headers = [
         (header::CONTENT_TYPE, HeaderValue::from_static("text/html; charset=utf-8")),
-        (header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY)),
+        (header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(CSP)),
     ];
     (headers, include_str!("openapi.html")).into_response()
 }
 
 // === the document ===
 
-/// Completes what the handlers say of themselves: what holds for all of them, and this router's limits.
-pub fn document(mut described: OpenApi, settings: &Settings) -> OpenApi {
-    described.info = InfoBuilder::new()
+/// Completes the handlers' annotations with the parts common to all operations, and with this router's limits.
+pub fn document(mut spec: OpenApi, settings: &Settings) -> OpenApi {
+    spec.info = InfoBuilder::new()
         .title("Do Not Call API")
         .version(env!("CARGO_PKG_VERSION"))
-        .description(Some(ABOUT))
+        .description(Some(API_DESCRIPTION))
         .license(Some(LicenseBuilder::new().name("Apache-2.0").identifier(Some("Apache-2.0")).build()))
         .build();
-    let tags = TAGS.into_iter().map(|(name, about)| TagBuilder::new().name(name).description(Some(about)).build());
-    described.tags = Some(tags.collect());
-    let components = described.components.get_or_insert_with(Components::new);
+    let tags =
+        TAGS.into_iter().map(|(name, description)| TagBuilder::new().name(name).description(Some(description)).build());
+    spec.tags = Some(tags.collect());
+    let components = spec.components.get_or_insert_with(Components::new);
     let mut schemas = vec![(Problem::name().into_owned(), Problem::schema())];
     Problem::schemas(&mut schemas);
     components.schemas.extend(schemas);
     components.schemas.values_mut().for_each(drop_empty_defaults);
-    limit_bulks(components, settings.max_bulk_rest);
-    for (path, item) in &mut described.paths.paths {
-        let of_the_api = ["/api/", "/internal/", "/ws/"].iter().any(|start| path.starts_with(start));
-        operations(item).for_each(|operation| complete(operation, of_the_api));
+    set_bulk_limit(components, settings.max_bulk_rest);
+    for (path, item) in &mut spec.paths.paths {
+        let is_api_path = ["/api/", "/internal/", "/ws/"].iter().any(|prefix| path.starts_with(prefix));
+        operations(item).for_each(|operation| complete_operation(operation, is_api_path));
     }
-    described
+    spec
 }
 
 fn operations(item: &mut PathItem) -> impl Iterator<Item = &mut Operation> {
@@ -117,8 +118,8 @@ fn drop_empty_defaults(schema: &mut RefOr<Schema>) {
     }
 }
 
-/// How many numbers a bulk check may have is a setting.
-fn limit_bulks(components: &mut Components, max: usize) {
+/// The maximum size of a bulk check is a setting, so an annotation cannot specify it.
+fn set_bulk_limit(components: &mut Components, max: usize) {
     if let Some(RefOr::T(Schema::Object(bulk))) = components.schemas.get_mut("BulkCheck")
         && let Some(RefOr::T(Schema::Array(numbers))) = bulk.properties.get_mut("phone_numbers")
     {
@@ -126,11 +127,11 @@ fn limit_bulks(components: &mut Components, max: usize) {
     }
 }
 
-fn complete(operation: &mut Operation, of_the_api: bool) {
-    if of_the_api {
-        for (status, why) in errors(operation) {
-            let described = || RefOr::T(Described::new(why));
-            operation.responses.responses.entry(status.into()).or_insert_with(described);
+fn complete_operation(operation: &mut Operation, is_api_path: bool) {
+    if is_api_path {
+        for (status, description) in common_errors(operation) {
+            let default_response = || RefOr::T(ResponseSpec::new(description));
+            operation.responses.responses.entry(status.into()).or_insert_with(default_response);
         }
     }
     for (status, response) in &mut operation.responses.responses {
@@ -141,11 +142,11 @@ fn complete(operation: &mut Operation, of_the_api: bool) {
     operation.parameters.get_or_insert_default().push(RefOr::T(request_id()));
 }
 
-/// The errors that any operation like this one can answer with.
-fn errors(operation: &Operation) -> Vec<(&'static str, &'static str)> {
-    let header = |name: &str| {
+/// The error statuses, with descriptions, that follow from an operation's headers and body.
+fn common_errors(operation: &Operation) -> Vec<(&'static str, &'static str)> {
+    let has_header = |name: &str| {
         operation.parameters.iter().flatten().any(|parameter| {
-            matches!(parameter, RefOr::T(Parameter { name: own, parameter_in: ParameterIn::Header, .. }) if own == name)
+            matches!(parameter, RefOr::T(Parameter { name: actual, parameter_in: ParameterIn::Header, .. }) if actual == name)
         })
     };
     let mut errors = vec![
@@ -160,10 +161,10 @@ fn errors(operation: &Operation) -> Vec<(&'static str, &'static str)> {
         ("500", "Internal error."),
         ("503", "The service is temporarily unavailable, or the outcome is unknown. The same request can be retried."),
     ];
-    if header(TENANT_KEY) {
+    if has_header(TENANT_KEY) {
         errors.push(("404", "Tenant or resource not found."));
     }
-    if header("Idempotency-Key") {
+    if has_header("Idempotency-Key") {
         errors.push(("409", "The request conflicts with the current state or with an existing resource."));
         errors.push(("422", "The `Idempotency-Key` was already used with a different body or parameters."));
     }
@@ -174,13 +175,13 @@ fn errors(operation: &Operation) -> Vec<(&'static str, &'static str)> {
     errors
 }
 
-fn complete_response(status: &str, response: &mut Described) {
-    let text = |about: &str| {
+fn complete_response(status: &str, response: &mut ResponseSpec) {
+    let string_header = |description: &str| {
         let mut header = Header::new(ObjectBuilder::new().schema_type(SchemaType::Type(Type::String)).build());
-        header.description = Some(about.into());
+        header.description = Some(description.into());
         RefOr::T(header)
     };
-    response.headers.insert(REQUEST_ID_KEY.into(), text("The request ID."));
+    response.headers.insert(REQUEST_ID_KEY.into(), string_header("The request ID."));
     if !status.starts_with(['4', '5']) {
         return;
     }

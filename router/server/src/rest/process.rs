@@ -1,7 +1,7 @@
-//! The process's own pages.
+//! The liveness, readiness and metrics endpoints.
 
 use axum::Extension;
-use axum::extract::State as Shared;
+use axum::extract::State as StateExtractor;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use dnc_api::rest::Problem;
@@ -11,12 +11,12 @@ use utoipa_axum::routes;
 use super::Metrics;
 use crate::State;
 
-/// The routes.
+/// The routes `/healthz`, `/readyz` and `/metrics`.
 pub fn routes(metrics: Metrics) -> OpenApiRouter<State> {
     OpenApiRouter::new()
         .routes(routes!(live))
         .routes(routes!(ready))
-        .routes(routes!(tell_metrics))
+        .routes(routes!(read_metrics))
         .layer(Extension(metrics))
 }
 
@@ -43,10 +43,10 @@ async fn live() -> &'static str {
         (status = 503, description = "The router is not ready."),
     )
 )]
-async fn ready(Shared(state): Shared<State>) -> Result<&'static str, Problem> {
-    let known = state.cluster.known();
-    match known.too_old {
-        Some(too_old) => Err(Problem::too_old(too_old)),
+async fn ready(StateExtractor(state): StateExtractor<State>) -> Result<&'static str, Problem> {
+    let snapshot = state.cluster.snapshot();
+    match snapshot.too_old {
+        Some(too_old) => Err(Problem::release_too_old(too_old)),
         None if state.is_ready() => Ok("ready\n"),
         None => Err(Problem::not_ready()),
     }
@@ -60,6 +60,6 @@ async fn ready(Shared(state): Shared<State>) -> Result<&'static str, Problem> {
     tag = "process",
     responses((status = 200, description = "The metrics.", body = String, content_type = "text/plain"))
 )]
-async fn tell_metrics(Extension(metrics): Extension<Metrics>) -> Response {
+async fn read_metrics(Extension(metrics): Extension<Metrics>) -> Response {
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], metrics()).into_response()
 }

@@ -1,12 +1,12 @@
-//! Who the client is, and sign-in through the company's identity provider. None of these routes needs a key.
+//! The client's identity, and sign-in through the company's identity provider. None of these routes needs an API key.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use axum::Json;
-use axum::extract::State as Shared;
+use axum::extract::State as StateExtractor;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use dnc_api::rest::{Body, Problem};
-use dnc_core::failure::{Failure, Kind};
+use dnc_core::failure::{Failure, FailureKind};
 use dnc_diagnostic::Diagnose;
 use dnc_pipeline::jwt::{Credentials, Endpoints, Grant, Identity, SignIn};
 use dnc_pipeline::{Mode, bearer};
@@ -115,15 +115,18 @@ pub fn routes() -> OpenApiRouter<State> {
     tag = "key",
     responses((status = 200, description = "The client's identity.", body = SessionInfo))
 )]
-async fn session(Shared(state): Shared<State>, headers: HeaderMap) -> Result<Json<SessionInfo>, Problem> {
+async fn session(
+    StateExtractor(state): StateExtractor<State>,
+    headers: HeaderMap,
+) -> Result<Json<SessionInfo>, Problem> {
     let mode = state.settings.authentication;
     let credential = headers.get(API_KEY).map(HeaderValue::as_bytes);
     let credential = credential.or_else(|| headers.get(header::AUTHORIZATION).map(|value| bearer(value.as_bytes())));
     let (user, rejection) = match credential.filter(|_| mode != Mode::Off).map(|it| state.pipeline.identify(it)) {
         None => (None, None),
         Some(Ok(identity)) => (Some(identity.into()), None),
-        Some(Err(why)) if why.kind() == Kind::Unavailable => return Err(Problem::of(&why)),
-        Some(Err(why)) => (None, Some((why.to_string(), why.reason().code))),
+        Some(Err(error)) if error.kind() == FailureKind::Unavailable => return Err(Problem::from_failure(&error)),
+        Some(Err(error)) => (None, Some((error.to_string(), error.reason().code))),
     };
     let (authentication_required, single_sign_on) = (mode == Mode::Required, state.pipeline.sign_in().is_some());
     let (rejection, rejection_reason) = rejection.unzip();
@@ -141,8 +144,8 @@ async fn session(Shared(state): Shared<State>, headers: HeaderMap) -> Result<Jso
         (status = 404, description = "Single sign-on is not configured."),
     )
 )]
-async fn provider(Shared(state): Shared<State>) -> Result<Json<IdentityProvider>, Problem> {
-    let endpoints = sign_in(&state)?.endpoints().await.map_err(|why| Problem::of(&why))?;
+async fn provider(StateExtractor(state): StateExtractor<State>) -> Result<Json<IdentityProvider>, Problem> {
+    let endpoints = sign_in(&state)?.endpoints().await.map_err(|error| Problem::from_failure(&error))?;
     let Endpoints { authorization, parameters, end_session } = endpoints;
     Ok(Json(IdentityProvider { authorization_endpoint: authorization, parameters, end_session_endpoint: end_session }))
 }
@@ -160,7 +163,7 @@ async fn provider(Shared(state): Shared<State>) -> Result<Json<IdentityProvider>
     )
 )]
 async fn redeem(
-    Shared(state): Shared<State>,
+    StateExtractor(state): StateExtractor<State>,
     Body(body): Body<AuthorizationCode>,
 ) -> Result<Json<SessionTokens>, Problem> {
     let grant = Grant::Code { code: &body.code, verifier: &body.code_verifier, redirect_uri: &body.redirect_uri };
@@ -179,7 +182,10 @@ async fn redeem(
         (status = 404, description = "Single sign-on is not configured."),
     )
 )]
-async fn refresh(Shared(state): Shared<State>, Body(body): Body<RefreshToken>) -> Result<Json<SessionTokens>, Problem> {
+async fn refresh(
+    StateExtractor(state): StateExtractor<State>,
+    Body(body): Body<RefreshToken>,
+) -> Result<Json<SessionTokens>, Problem> {
     exchange(&state, Grant::Refresh(&body.refresh_token)).await
 }
 
@@ -197,14 +203,17 @@ async fn refresh(Shared(state): Shared<State>, Body(body): Body<RefreshToken>) -
         (status = 404, description = "Single sign-on is not configured."),
     )
 )]
-async fn revoke(Shared(state): Shared<State>, Body(body): Body<RefreshToken>) -> Result<StatusCode, Problem> {
-    sign_in(&state)?.revoke(&body.refresh_token).await.map_err(|why| Problem::of(&why))?;
+async fn revoke(
+    StateExtractor(state): StateExtractor<State>,
+    Body(body): Body<RefreshToken>,
+) -> Result<StatusCode, Problem> {
+    sign_in(&state)?.revoke(&body.refresh_token).await.map_err(|error| Problem::from_failure(&error))?;
     Ok(StatusCode::NO_CONTENT)
 }
 
 async fn exchange(state: &State, grant: Grant<'_>) -> Result<Json<SessionTokens>, Problem> {
     let Credentials { token, expires_in_s, refresh_token, id_token } =
-        sign_in(state)?.exchange(grant).await.map_err(|why| Problem::of(&why))?;
+        sign_in(state)?.exchange(grant).await.map_err(|error| Problem::from_failure(&error))?;
     Ok(Json(SessionTokens { token, expires_in: expires_in_s, refresh_token, id_token }))
 }
 

@@ -1,13 +1,14 @@
-//! Makes the records of one number unreadable, by replacing the keys of their blocks. The log says so first.
+//! Makes the records of one phone number unreadable by replacing the keys of their blocks. The erasure is logged before
+//! a key is replaced.
 
 use std::sync::Arc;
 
 use dnc_clock as clock;
 use dnc_cluster::shares::Account;
-use dnc_cluster::{actor, decide};
+use dnc_cluster::{actor, commit};
 use dnc_core::catalog::Change;
 use dnc_core::ids::TenantId;
-use dnc_proof::block::Key;
+use dnc_proof::block::BlockKey;
 use dnc_proof::entry::Statement;
 use dnc_proto::v1;
 use futures::{StreamExt, stream};
@@ -16,108 +17,130 @@ use tokio::time::Instant;
 
 use crate::archive::name::BlockName;
 use crate::archive::{Archive, Log, Retention, Scope, keys};
-use crate::search::CATCH_UP;
-use crate::{Audit, Error, LONG, filter, words};
+use crate::search::CATCH_UP_TIMEOUT;
+use crate::{Audit, Error, JOB_TIMEOUT, convert, filter};
 
-/// Blocks that are read at a time.
-const AT_ONCE: usize = 8;
+const MAX_CONCURRENT_READS: usize = 8;
 
 // === impl Audit ===
 
 impl Audit {
-    /// Erases a tenant's records of a number, or counts them.
-    pub async fn erase(&self, tenant: TenantId, asked: v1::EraseAuditRequest) -> Result<v1::EraseAuditResponse, Error> {
-        let number = filter::number("phone_number", &asked.phone_number)?;
-        let day = |field, text: &str, open| if text.is_empty() { Ok(open) } else { filter::date(field, text) };
-        let days = day("first_day", &asked.first_day, Date::MIN)?..=day("last_day", &asked.last_day, Date::MAX)?;
+    /// Erases a tenant's records of a phone number. A dry run only counts them.
+    pub async fn erase(
+        &self,
+        tenant: TenantId,
+        request: v1::EraseAuditRequest,
+    ) -> Result<v1::EraseAuditResponse, Error> {
+        let number = filter::parse_number("phone_number", &request.phone_number)?;
+        let day = |field, text: &str, open| if text.is_empty() { Ok(open) } else { filter::parse_date(field, text) };
+        let days = day("first_day", &request.first_day, Date::MIN)?..=day("last_day", &request.last_day, Date::MAX)?;
         let archive = &self.archiver()?.archive;
         let work = async {
-            let folder = words::folder(&self.cluster.known().catalog, Some(tenant))?;
-            self.refuse_held(&folder).await?;
-            if archive.keys.place.keeps_versions(keys::SIGNING).await? {
-                return Err(Error::Versioned);
+            let dir = convert::archive_dir(&self.cluster.snapshot().catalog, Some(tenant))?;
+            self.ensure_no_legal_hold(&dir).await?;
+            if archive.keys.storage.keeps_versions(keys::SIGNING_KEY_FILE).await? {
+                return Err(Error::VersionedKeyBucket);
             }
-            let mut log = self.all_of(&folder).await?;
-            let mut done = v1::EraseAuditResponse { dry_run: asked.dry_run, ..v1::EraseAuditResponse::default() };
-            for day in archive.days(&folder).await?.into_iter().filter(|day| days.contains(day)) {
-                let blocks = archive.blocks(&folder, day).await?;
+            let mut log = self.up_to_date_log(&dir).await?;
+            let mut response = v1::EraseAuditResponse { dry_run: request.dry_run, ..v1::EraseAuditResponse::default() };
+            for day in archive.days(&dir).await?.into_iter().filter(|day| days.contains(day)) {
+                let blocks = archive.blocks(&dir, day).await?;
                 if blocks.keys().any(|name| name.index >= log.size()) {
-                    // The record of the last read changes the head: what is not in the log after that never will be.
-                    log = self.all_of(&folder).await?;
+                    // Archiving the record of the previous read changes the head, so a block that is not in the log
+                    // after that never will be.
+                    log = self.up_to_date_log(&dir).await?;
                 }
                 let open = |(name, generations): (BlockName, Vec<u32>)| async move {
-                    let opened = archive.open(&name, *generations.last()?, Some(number)).await;
+                    let opened = archive.open_block(&name, *generations.last()?, Some(number)).await;
                     Some((name, generations, opened))
                 };
-                let mut opened = stream::iter(blocks.into_iter().map(open).collect::<Vec<_>>()).buffered(AT_ONCE);
+                let mut opened =
+                    stream::iter(blocks.into_iter().map(open).collect::<Vec<_>>()).buffered(MAX_CONCURRENT_READS);
                 while let Some(next) = opened.next().await {
                     let Some((name, generations, opened)) = next else { continue };
-                    if !log.has(&name).await? {
-                        // A router that died has left it, and nobody needs it.
-                        if !asked.dry_run && !matches!(opened, Ok(None)) {
-                            archive.delete(&name, &generations).await?;
+                    if !log.contains(&name).await? {
+                        // The block is an orphan from a router that crashed.
+                        if !request.dry_run && !matches!(opened, Ok(None)) {
+                            archive.delete_block(&name, &generations).await?;
                         }
                         continue;
                     }
                     let Some(block) = opened? else {
-                        // An erasure that was broken off may have left some.
-                        delete_earlier(archive, &name, if asked.dry_run { &[] } else { &generations }).await?;
+                        // An interrupted erasure may have left old keys behind.
+                        delete_old_keys(archive, &name, if request.dry_run { &[] } else { &generations }).await?;
                         continue;
                     };
-                    let before = block.erased();
-                    let (key, erased) = tokio::task::spawn_blocking(move || block.without(number)).await?;
-                    (done.records, done.blocks) = (done.records + (erased - before) as u64, done.blocks + 1);
-                    if !asked.dry_run {
-                        self.replace(&name, &generations, &key, erased).await?;
+                    let erased_before = block.erased_count();
+                    let (key, erased) = tokio::task::spawn_blocking(move || block.redact(number)).await?;
+                    (response.records, response.blocks) =
+                        (response.records + (erased - erased_before) as u64, response.blocks + 1);
+                    if !request.dry_run {
+                        self.replace_key(&name, &generations, &key, erased).await?;
                     }
                 }
             }
-            self.archiver()?.prune_index(&folder).await?;
+            self.archiver()?.prune_index(&dir).await?;
             // Last, so that one lost block does not keep the others from being erased.
-            self.walk(&log, Scope::days(&folder, days.clone(), None)).await?.require_keys().await?;
-            Ok(done)
+            self.scan(&log, Scope::new(&dir, days.clone(), None)).await?.require_keys().await?;
+            Ok(response)
         };
-        self.bounded(self.slot(Account::Tenant(tenant))?, LONG, work).await
+        self.run_job(self.acquire_slot(Account::Tenant(tenant))?, JOB_TIMEOUT, work).await
     }
 
-    /// The log with all that is recorded by now.
-    async fn all_of(&self, folder: &str) -> Result<Arc<Log>, Error> {
-        let (log, behind) = self.read(folder, "erase", Instant::now() + 4 * CATCH_UP).await?;
+    /// Returns the log with everything recorded so far, or fails with [`Error::Behind`].
+    async fn up_to_date_log(&self, dir: &str) -> Result<Arc<Log>, Error> {
+        let (log, behind) = self.prepare_read(dir, "erase", Instant::now() + 4 * CATCH_UP_TIMEOUT).await?;
         if behind { Err(Error::Behind) } else { Ok(log) }
     }
 
-    /// Through the meta group's log: a router that is behind must not miss a hold.
-    async fn refuse_held(&self, folder: &str) -> Result<(), Error> {
-        let (_, known) = decide::propose(&self.cluster, &Change::Read, decide::deadline()).await?;
-        if Retention::of(&known.catalog, folder, clock::today()).is_held() { Err(Error::Held) } else { Ok(()) }
+    /// Reads the catalog through the meta group's log, so that a router with a stale copy cannot miss a legal hold.
+    async fn ensure_no_legal_hold(&self, dir: &str) -> Result<(), Error> {
+        let (_, snapshot) = commit::propose(&self.cluster, &Change::Read, commit::deadline()).await?;
+        if Retention::for_dir(&snapshot.catalog, dir, clock::today()).has_legal_hold() {
+            Err(Error::LegalHold)
+        } else {
+            Ok(())
+        }
     }
 
-    /// Puts a key in the place of a block's own, by which so many of its records are erased in all.
-    async fn replace(&self, name: &BlockName, generations: &[u32], key: &Key, erased: usize) -> Result<(), Error> {
+    /// Logs an erasure and replaces the block's key. `erased` is the block's total number of erased records under the
+    /// new key.
+    async fn replace_key(
+        &self,
+        name: &BlockName,
+        generations: &[u32],
+        key: &BlockKey,
+        erased: usize,
+    ) -> Result<(), Error> {
         let archiver = self.archiver()?;
-        self.refuse_held(&name.shelf.tenant).await?;
+        self.ensure_no_legal_hold(&name.partition.tenant).await?;
         for generation in generations {
-            if archiver.archive.keys.place.keeps_versions(&name.key_path(*generation)).await? {
-                return Err(Error::Versioned);
+            if archiver.archive.keys.storage.keeps_versions(&name.key_path(*generation)).await? {
+                return Err(Error::VersionedKeyBucket);
             }
         }
         archiver
-            .say(vec![Statement::Erased { block: name.index, records: erased as u64, by: actor::current().key }])
+            .append_statements(vec![Statement::Erased {
+                block: name.index,
+                records: erased as u64,
+                by: actor::current().key,
+            }])
             .await?;
         let (keys, next) = (&archiver.archive.keys, generations.last().map_or(0, |last| last + 1));
-        if !keys.create_key(name, next, key).await? {
-            return Err(Error::Overtaken);
+        if !keys.create_block_key(name, next, key).await? {
+            return Err(Error::Conflict);
         }
-        // Others may have gone past this generation meanwhile, and deleted it: then this one has brought their person back.
-        let now = keys.generations(name).await?;
-        delete_earlier(&archiver.archive, name, &now).await?;
-        if now.last() == Some(&next) { Ok(()) } else { Err(Error::Overtaken) }
+        // Concurrent erasures may have already created and deleted this generation. In that case, this key has made
+        // their erased records readable again.
+        let current = keys.generations(name).await?;
+        delete_old_keys(&archiver.archive, name, &current).await?;
+        if current.last() == Some(&next) { Ok(()) } else { Err(Error::Conflict) }
     }
 }
 
-async fn delete_earlier(archive: &Archive, name: &BlockName, generations: &[u32]) -> Result<(), Error> {
+async fn delete_old_keys(archive: &Archive, name: &BlockName, generations: &[u32]) -> Result<(), Error> {
     for generation in generations.iter().rev().skip(1) {
-        archive.keys.place.delete(&name.key_path(*generation)).await?;
+        archive.keys.storage.delete(&name.key_path(*generation)).await?;
     }
     Ok(())
 }

@@ -1,19 +1,22 @@
-//! The audit log: a record of every check, change and call, which can be proven years later. `docs/adr/0030` says why it is as it is,
-//! and `dnc_proof` has the formats.
+//! The audit log: a record of every check, change and call, which can be proven years later. `docs/adr/0030` explains
+//! the design, and `dnc_proof` defines the formats.
 //!
 //! ```text
-//! checks, calls -> record/   -> journals of the shards --+
+//! checks, calls -> record/   -> shard journals ----------+
 //! opt-outs, exemptions -------> (with the change itself) +-> archiver/ -> archive/ -> search, prove, export, verify, erase
-//! changes of the catalog -----> the catalog -------------+
+//! catalog changes ------------> the catalog -------------+
 //! ```
 //!
-//! Every router records, and needs nothing for it. Those that are given the archive also fill it and read it. Start at [`Audit`].
-//! The hidden public modules are for `dnc_compliance`, which reads the archive block by block.
+//! Every router records, without any configuration. Routers that are configured with the archive also write to it and
+//! read it. Start at [`Audit`]. The hidden public modules are for `dnc_compliance`, which reads the archive block by
+//! block.
 
 mod api;
 #[doc(hidden)]
 pub mod archive;
 mod archiver;
+#[doc(hidden)]
+pub mod convert;
 mod erase;
 mod error;
 mod export;
@@ -31,8 +34,6 @@ pub mod testing;
 #[cfg(test)]
 mod tests;
 mod verify;
-#[doc(hidden)]
-pub mod words;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -46,7 +47,7 @@ use dnc_core::catalog::Catalog;
 use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
 use dnc_pipeline::{AuditSink, CheckRecord, Receipt};
-use dnc_proof::entry::{CLUSTER, Kind};
+use dnc_proof::entry::{CLUSTER, RecordKind};
 use dnc_proof::facts::Fact;
 pub use dnc_proof::facts::Outcome;
 use dnc_proof::records::Record;
@@ -62,75 +63,81 @@ pub use self::error::Error;
 pub use self::export::{Export, Format};
 pub use self::options::AuditOptions;
 pub use self::record::Recorder;
-pub use self::search::shown;
-pub use self::verify::{Offline, verify_offline};
+pub use self::search::record_to_proto;
+pub use self::verify::{OfflineOptions, verify_offline};
 
-/// How long verifying, erasing, an export or a report may take.
-pub const LONG: Duration = Duration::from_secs(3_600);
-/// Those of them that run on a router at a time.
-const AT_ONCE: usize = 4;
-/// A router that has the archive is ready once the log is open, or after so long: an upgrade may hold it back.
-const OPENS: Duration = Duration::from_secs(20);
+/// The time limit for a long-running job: a verification, erasure, export or report.
+pub const JOB_TIMEOUT: Duration = Duration::from_secs(3_600);
+/// The limit on tenants' long-running jobs on one router.
+const MAX_CONCURRENT_JOBS: usize = 4;
+/// How long a router with an archive delays readiness while the log is not open. An unfinished upgrade can keep the log
+/// from opening.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The audit log, as one router has it. Clones share it.
+/// A router's handle to the audit log. Clones share their state.
 #[derive(Clone)]
 pub struct Audit {
     cluster: SharedCluster,
     recorder: Recorder,
     archiver: Option<Arc<Archiver>>,
-    /// Whether the log was waited for.
-    has_waited: Arc<AtomicBool>,
+    /// Whether [`Self::wait_open`] has returned.
+    open_wait_done: Arc<AtomicBool>,
     slots: Arc<Shares>,
-    /// For verification, which tenants cannot crowd out.
+    /// Separate slots for cluster-wide jobs such as verification, so that tenants cannot starve them.
     admin_slots: Arc<Shares>,
     stop: CancellationToken,
 }
 
-/// Who reads the log.
+/// The access rights of a client that reads the log.
 #[derive(Clone, Copy, Debug)]
 pub struct Reader {
-    /// The tenant that they call for.
+    /// The tenant on whose behalf the client reads.
     pub tenant: TenantId,
-    /// Whether their key is one of the whole cluster.
+    /// Whether the client has a cluster-wide key, and so may read cluster-wide records.
     pub may_see_cluster: bool,
 }
 
 // === impl Reader ===
 
 impl Reader {
-    /// Whoever calls for a tenant.
-    pub fn of(tenant: TenantId, by: &Principal) -> Reader {
-        Reader { tenant, may_see_cluster: by.tenant.is_none() }
+    /// Returns the rights of `principal` when it acts for `tenant`.
+    pub fn new(tenant: TenantId, principal: &Principal) -> Reader {
+        Reader { tenant, may_see_cluster: principal.tenant.is_none() }
     }
 }
 
 // === impl Audit ===
 
 impl Audit {
-    /// Of a router that records and has no archive, until `stop`.
+    /// Creates a handle that records but has no archive. Canceling `stop` aborts archiving and long-running jobs.
     pub fn new(cluster: SharedCluster, options: &AuditOptions, stop: CancellationToken) -> Audit {
         let recorder = Recorder::new(cluster.clone(), options.max_waiting_bytes);
         Audit {
             cluster,
             recorder,
             archiver: None,
-            has_waited: Arc::default(),
-            slots: Shares::new(AT_ONCE),
-            admin_slots: Shares::new(AT_ONCE / 2),
+            open_wait_done: Arc::default(),
+            slots: Shares::new(MAX_CONCURRENT_JOBS),
+            admin_slots: Shares::new(MAX_CONCURRENT_JOBS / 2),
             stop,
         }
     }
 
-    /// The same with the archive, if the settings name one. Nothing is asked of it yet: a router answers checks without it.
-    pub fn with_archive(self, options: &AuditOptions, reaching: &SyncOptions) -> Result<Audit, Error> {
+    /// Adds the archive, if one is configured. Does not access it yet, because a router can serve checks without it.
+    pub fn with_archive(self, options: &AuditOptions, remote_options: &SyncOptions) -> Result<Audit, Error> {
         if options.place.is_empty() {
             return Ok(self);
         }
-        let archiver = Archiver::new(self.cluster.clone(), Archive::of(options, reaching)?, options, reaching)?;
+        let archiver = Archiver::new(
+            self.cluster.clone(),
+            Archive::from_options(options, remote_options)?,
+            options,
+            remote_options,
+        )?;
         Ok(Audit { archiver: Some(Arc::new(archiver)), ..self })
     }
 
-    /// What takes the records of checks.
+    /// The queue for this router's new records.
     pub fn recorder(&self) -> &Recorder {
         &self.recorder
     }
@@ -140,19 +147,20 @@ impl Audit {
         self.archiver.is_some()
     }
 
-    /// The cluster that owns this router's archive, unless this cluster has an open log. It waits until that is certain: an archive
-    /// that is not mounted looks like a new one, until the archiver fails to open a log in it.
+    /// Returns the ID of the cluster that owns this router's archive, or `None` if this cluster has an open log. Waits
+    /// until the result is certain: an unmounted archive looks like a new one until the archiver fails to open a log in
+    /// it.
     pub fn archive_owner(&self) -> BoxFuture<'_, Option<u128>> {
         Box::pin(async move {
             let archiver = self.archiver.as_ref()?;
             let is_open = |catalog: &Catalog| catalog.audit.log.is_some();
-            while !is_open(&self.cluster.known().catalog) {
-                let opens_none =
-                    self.cluster.known().catalog.level_held_at.is_some_and(|at| at < dnc_core::audit::LEVEL);
+            while !is_open(&self.cluster.snapshot().catalog) {
+                let is_level_too_low =
+                    self.cluster.snapshot().catalog.level_held_at.is_some_and(|level| level < dnc_core::audit::LEVEL);
                 match archiver.owner().await.map(|id| id.map(|id| u128::from_str_radix(&id, 16))) {
                     Ok(Some(Ok(owner))) => return Some(owner),
-                    Ok(None) if opens_none => break,
-                    // The archiver logs what is wrong.
+                    Ok(None) if is_level_too_low => break,
+                    // The archiver logs the error.
                     _ => drop(self.cluster.wait_for(Duration::from_secs(1), is_open).await),
                 }
             }
@@ -160,18 +168,18 @@ impl Audit {
         })
     }
 
-    /// Waits until the log is open, if this router is to open it.
+    /// Waits for the log to open, with a timeout. Returns immediately if this router has no archive.
     pub async fn wait_open(&self) {
         // A cluster that awaits a restore opens no log, and must accept opt-outs.
-        let is_settled = |catalog: &Catalog| catalog.audit.log.is_some() || catalog.awaits_restore();
-        if self.has_archive() && self.cluster.wait_for(OPENS, is_settled).await.is_err() {
+        let is_ready = |catalog: &Catalog| catalog.audit.log.is_some() || catalog.awaits_restore();
+        if self.has_archive() && self.cluster.wait_for(OPEN_TIMEOUT, is_ready).await.is_err() {
             tracing::warn!("the audit log is not open yet: checks are not recorded until it is");
         }
-        self.has_waited.store(true, Ordering::Relaxed);
+        self.open_wait_done.store(true, Ordering::Relaxed);
     }
 
-    /// Archives what waits in the journals, until the router stops.
-    pub async fn keep_archiving(self) {
+    /// Archives the records queued in the shards' journals until the router stops.
+    pub async fn run_archiver(self) {
         if let Some(archiver) = &self.archiver {
             self.stop.run_until_cancelled(archiver.run()).await;
         }
@@ -182,30 +190,31 @@ impl Audit {
         self.archiver.as_ref().ok_or(Error::NoArchive)
     }
 
-    /// The folder of the archive that somebody asks for.
-    fn folder(&self, reader: Reader, cluster: bool) -> Result<String, Error> {
+    /// Returns the archive directory to read: the tenant's, or the cluster's if `cluster` is set and the reader may see
+    /// it.
+    fn archive_dir(&self, reader: Reader, cluster: bool) -> Result<String, Error> {
         match cluster {
             true if reader.may_see_cluster => Ok(CLUSTER.into()),
-            true => Err(Error::NotTheirs),
-            false => words::folder(&self.cluster.known().catalog, Some(reader.tenant)),
+            true => Err(Error::ClusterKeyRequired),
+            false => convert::archive_dir(&self.cluster.snapshot().catalog, Some(reader.tenant)),
         }
     }
 
-    /// A slot for long-running work.
-    pub fn slot(&self, account: Account) -> Result<Permit, Error> {
+    /// Reserves a slot for a long-running job, or fails with [`Error::Busy`].
+    pub fn acquire_slot(&self, account: Account) -> Result<Permit, Error> {
         let slots = if account == Account::Cluster { &self.admin_slots } else { &self.slots };
-        slots.take(account, 1, &self.cluster.known().catalog).map_err(|_| Error::Busy)
+        slots.try_acquire(account, 1, &self.cluster.snapshot().catalog).map_err(|_| Error::Busy)
     }
 
-    /// Does what takes long, within its limits.
-    pub async fn bounded<T, E: From<Error>>(
+    /// Runs a job while holding its slot. Aborts it after `limit` or when the router stops.
+    pub async fn run_job<T, E: From<Error>>(
         &self,
         _slot: impl Send,
         limit: Duration,
         work: impl Future<Output = Result<T, E>>,
     ) -> Result<T, E> {
         match self.stop.run_until_cancelled(tokio::time::timeout(limit, work)).await {
-            Some(done) => done.map_err(|_| Error::TooSlow(limit))?,
+            Some(result) => result.map_err(|_| Error::TimedOut(limit))?,
             None => Err(Error::Stopping.into()),
         }
     }
@@ -213,23 +222,23 @@ impl Audit {
 
 impl AuditSink for Audit {
     fn is_ready(&self) -> bool {
-        !self.has_archive() || self.has_waited.load(Ordering::Relaxed)
+        !self.has_archive() || self.open_wait_done.load(Ordering::Relaxed)
     }
 
-    fn note(&self, tenant: Option<TenantId>, by: &Actor, number: Option<PhoneNumber>, outcome: &Outcome) {
-        if self.cluster.known().catalog.audit.log.is_some() {
-            let (context, outcome) = (&words::by(by).encode(), &outcome.encode());
+    fn record_action(&self, tenant: Option<TenantId>, actor: &Actor, number: Option<PhoneNumber>, outcome: &Outcome) {
+        if self.cluster.snapshot().catalog.audit.log.is_some() {
+            let (context, outcome) = (&convert::actor_context(actor).encode(), &outcome.encode());
             let number = number.map_or(0, PhoneNumber::to_u64);
-            let record = Record { at_ms: by.at_ms, number, context, outcome, ..Record::default() };
-            self.recorder.others(tenant, Kind::Changes, [record].into_iter().collect());
+            let record = Record { at_ms: actor.at_ms, number, context, outcome, ..Record::default() };
+            self.recorder.record(tenant, RecordKind::Changes, [record].into_iter().collect());
         }
     }
 
     fn record_checks(&self, record: &CheckRecord<'_>) -> Receipt {
-        self.recorder.checks(record)
+        self.recorder.record_checks(record)
     }
 
     fn is_replicated(&self, receipt: Receipt, deadline: Instant) -> BoxFuture<'_, bool> {
-        Box::pin(self.recorder.is_replicated(receipt, deadline))
+        Box::pin(self.recorder.wait_replicated(receipt, deadline))
     }
 }

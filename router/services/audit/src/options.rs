@@ -1,27 +1,27 @@
-//! What can be set about the audit log on a router.
+//! The `audit` section of a router's settings.
 
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-/// A router's part in the audit log.
+/// A router's audit log settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct AuditOptions {
-    /// The archive: `file:///folder` or `s3://bucket/path`, the same for all routers that have it. The first of them opens the log, and
-    /// from then on all routers record.
+    /// The archive's location: `file:///directory` or `s3://bucket/path`. It must be the same on all routers that set
+    /// it. The first such router opens the log, and from then on all routers record.
     pub place: String,
-    /// Where the keys of its blocks are: what is deleted there must be gone. Without it, `keys` in the archive.
+    /// The location of the block keys, where deletion must be permanent. Defaults to `keys` in the archive.
     pub keys_place: String,
-    /// The file with the keys that those are encrypted with: the first one encrypts, all of them decrypt.
+    /// The file with the keys that encrypt the block keys. The first key encrypts, and all of them decrypt.
     pub key_file: PathBuf,
-    /// How often records are archived, seconds; sooner while there are many.
+    /// The archiving interval in seconds. Archiving runs more often when there are many records.
     pub every_s: u64,
-    /// Bytes of routers' records that wait on the nodes at most, in all shards together.
+    /// The maximum size of the routers' unarchived records on the nodes, across all shards.
     pub max_waiting_bytes: u64,
-    /// Those who co-sign checkpoints, each as its public key, a space, and its URL.
+    /// The witnesses that co-sign checkpoints, each as a public key, a space and a URL.
     pub witnesses: Vec<String>,
-    /// The id of a cluster that is gone, and whose archive this one goes on with. While it is set, nothing expires.
+    /// The ID of a lost cluster whose archive this cluster continues. No records expire while this is set.
     pub take_over: String,
 }
 
@@ -42,7 +42,7 @@ impl Default for AuditOptions {
 }
 
 impl AuditOptions {
-    /// Each limit with the most that it may be; none of them may be zero.
+    /// Returns the name, value and maximum of each numeric setting. None of them may be 0.
     pub fn bounds(&self) -> [(&'static str, u64, u64); 2] {
         [("audit.every_s", self.every_s, 300), ("audit.max_waiting_bytes", self.max_waiting_bytes, 1 << 40)]
     }

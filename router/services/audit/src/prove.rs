@@ -1,9 +1,9 @@
-//! Makes the proofs of records.
+//! Builds inclusion proofs for audit records.
 
 use dnc_proof::checkpoint::Checkpoint;
 use dnc_proof::entry::{Entry, Statement};
 use dnc_proof::merkle;
-use dnc_proof::proof::{InLog, Proof};
+use dnc_proof::proof::{LogInclusion, Proof};
 use dnc_proto::v1;
 
 use crate::archive::Log;
@@ -11,38 +11,48 @@ use crate::archive::name::{BlockName, RecordId};
 use crate::{Audit, Error, Reader};
 
 impl Audit {
-    /// The proof of a record, signed by the witnesses that answer.
-    pub async fn prove(&self, reader: Reader, asked: v1::ProveRecordRequest) -> Result<v1::ProveRecordResponse, Error> {
-        let (id, folder) = (asked.id.parse()?, self.folder(reader, asked.cluster)?);
+    /// Returns a record's proof, co-signed by the witnesses that respond.
+    pub async fn prove(
+        &self,
+        reader: Reader,
+        request: v1::ProveRecordRequest,
+    ) -> Result<v1::ProveRecordResponse, Error> {
+        let (id, dir) = (request.id.parse()?, self.archive_dir(reader, request.cluster)?);
         let archiver = self.archiver()?;
         let log = archiver.log().await?;
-        let (checkpoint, missing_witnesses) = archiver.cosigned(&log).await;
-        let proof = self.proof(&log, checkpoint, &folder, id).await?.encode();
-        self.note_read(&folder, "proof");
+        let (checkpoint, missing_witnesses) = archiver.cosign(&log).await;
+        let proof = self.build_proof(&log, checkpoint, &dir, id).await?.encode();
+        self.record_read(&dir, "proof");
         Ok(v1::ProveRecordResponse { proof, missing_witnesses })
     }
 
-    /// The proof of one of a folder's records, under a checkpoint of this log.
-    pub async fn proof(&self, log: &Log, checkpoint: Checkpoint, folder: &str, id: RecordId) -> Result<Proof, Error> {
+    /// Builds the proof of a record in the archive directory `dir`. `checkpoint` must be that of `log`.
+    pub async fn build_proof(
+        &self,
+        log: &Log,
+        checkpoint: Checkpoint,
+        dir: &str,
+        id: RecordId,
+    ) -> Result<Proof, Error> {
         let (archiver, RecordId(index, row)) = (self.archiver()?, id);
-        let entry = log.entry(index).await?.ok_or(Error::NoRecord)?;
-        let said = match Entry::decode(entry.as_bytes()).map(|entry| entry.says) {
-            Some(Statement::Block(said)) if said.shelf.tenant == folder => said,
-            _ => return Err(Error::NoRecord),
+        let entry = log.entry(index).await?.ok_or(Error::RecordNotFound)?;
+        let logged = match Entry::decode(entry.as_bytes()).map(|entry| entry.statement) {
+            Some(Statement::Block(logged)) if logged.partition.tenant == dir => logged,
+            _ => return Err(Error::RecordNotFound),
         };
-        let name = BlockName::new(said.shelf.clone(), index, &merkle::leaf(entry.as_bytes()));
+        let name = BlockName::new(logged.partition.clone(), index, &merkle::leaf(entry.as_bytes()));
         let generation = match archiver.archive.keys.generations(&name).await?.pop() {
             Some(generation) => generation,
-            None if archiver.has_expired(log, &name).await? => return Err(Error::NoRecord),
-            None => return Err(Error::damaged(name.path(), "its key is missing")),
+            None if archiver.has_expired(log, &name).await? => return Err(Error::RecordNotFound),
+            None => return Err(Error::corrupt(name.path(), "its key is missing")),
         };
-        let block = archiver.archive.open(&name, generation, None).await?.ok_or(Error::NoRecord)?;
-        let path = log.path(merkle::inclusion(index, log.size())).await?;
+        let block = archiver.archive.open_block(&name, generation, None).await?.ok_or(Error::RecordNotFound)?;
+        let path = log.proof_path(merkle::inclusion(index, log.size())).await?;
         let proof = tokio::task::spawn_blocking(move || {
-            if block.tree().root != said.root {
-                return Err(Error::damaged(name.path(), "its records do not match the hash in the log"));
+            if block.tree().root != logged.root {
+                return Err(Error::corrupt(name.path(), "its records do not match the hash in the log"));
             }
-            Proof::of(&block, row, InLog { entry, index, path, checkpoint }).ok_or(Error::NoRecord)
+            Proof::new(&block, row, LogInclusion { entry, index, path, checkpoint }).ok_or(Error::RecordNotFound)
         });
         proof.await?
     }

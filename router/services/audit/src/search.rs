@@ -1,14 +1,15 @@
-//! Finds records. A search by number reads only the blocks that the index names; any other reads all blocks of its days.
+//! Searches the audit archive. A search by phone number skips the blocks that the index rules out. Any other search
+//! reads all blocks of its days.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_cluster::actor;
 use dnc_cluster::shares::Account;
-use dnc_core::failure::Invalid;
+use dnc_core::failure::InvalidField;
 use dnc_pipeline::AuditSink;
 use dnc_proof::block::Block;
-use dnc_proof::entry::{CLUSTER, Kind};
+use dnc_proof::entry::{CLUSTER, RecordKind};
 use dnc_proof::facts::{Context, Evidence, Fact, Outcome};
 use dnc_proof::records::{Record, Records};
 use dnc_proto::v1;
@@ -17,52 +18,63 @@ use jiff::civil::Date;
 use tokio::time::Instant;
 
 use crate::archive::name::{BlockName, RecordId};
-use crate::archive::{Log, Scope, Walk};
+use crate::archive::{BlockScan, Log, Scope};
 use crate::filter::Filter;
-use crate::{Audit, Error, LONG, Reader, words};
+use crate::{Audit, Error, JOB_TIMEOUT, Reader, convert};
 
-/// Records in a page unless more are asked for, and at most.
-const PAGE: u32 = 100;
-const MAX_PAGE: u32 = 1_000;
-/// Time for what waits to get into the archive, before that is read; and for a page after that.
-pub const CATCH_UP: Duration = Duration::from_secs(4);
-const LOOK: Duration = Duration::from_secs(3);
+const DEFAULT_PAGE_SIZE: u32 = 100;
+const MAX_PAGE_SIZE: u32 = 1_000;
+/// The time allowed for archiving queued records before a read, and then for filling one page.
+pub const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(4);
+const PAGE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What the records of a block say, read once for all of them.
-pub struct Facts {
+/// A block's contexts and outcomes, decoded once for all of its records.
+pub struct BlockFacts {
     pub contexts: Vec<Context>,
     pub outcomes: Vec<Outcome>,
 }
 
-/// The records of a block that a filter lets through, from one on.
-pub fn matching<'a>(
+/// Returns the block's records that match `filter`, starting at row `first`.
+pub fn matching_records<'a>(
     name: &'a BlockName,
     block: &'a Block,
     filter: &'a Filter,
     first: usize,
 ) -> impl Iterator<Item = (RecordId, v1::AuditRecord)> + 'a {
-    let (records, kind) = (block.records(), name.shelf.kind);
-    let facts = Facts::of(records);
-    let is_call = move |id: &str| filter.call_id.as_ref().is_none_or(|wanted| kind != Kind::Changes && wanted == id);
-    let heads = records.heads().filter(move |head| filter.times.contains(&head.at_ms) && is_call(head.id));
+    let (records, kind) = (block.records(), name.partition.kind);
+    let facts = BlockFacts::decode(records);
+    let matches_call_id =
+        move |id: &str| filter.call_id.as_ref().is_none_or(|wanted| kind != RecordKind::Changes && wanted == id);
+    let heads = records.heads().filter(move |head| filter.times.contains(&head.at_ms) && matches_call_id(head.id));
     heads.flat_map(|head| head.rows.clone().map(move |row| (head.clone(), row))).filter_map(move |(head, row)| {
         let (number, outcome) = records.row(row);
         let outcome = &facts.outcomes[outcome];
-        let is_wanted = row >= first
+        let is_match = row >= first
             && filter.number.is_none_or(|wanted| wanted == number)
             && filter.verdict.is_none_or(|wanted| wanted == outcome.verdict)
             && !block.is_erased(row);
-        is_wanted.then(|| {
+        is_match.then(|| {
             let record = Record { at_ms: head.at_ms, micros: head.micros, number, id: head.id, ..Record::default() };
-            let shown =
-                shown((name.index, row as u64), kind, &record, facts.contexts[head.context].clone(), outcome.clone());
-            (RecordId(name.index, row), shown)
+            let message = record_to_proto(
+                (name.index, row as u64),
+                kind,
+                &record,
+                facts.contexts[head.context].clone(),
+                outcome.clone(),
+            );
+            (RecordId(name.index, row), message)
         })
     })
 }
 
-/// A record as answers show it.
-pub fn shown(place: (u64, u64), kind: Kind, record: &Record<'_>, by: Context, outcome: Outcome) -> v1::AuditRecord {
+/// Converts a record to its API form. `position` is its block's log index and its row.
+pub fn record_to_proto(
+    position: (u64, u64),
+    kind: RecordKind,
+    record: &Record<'_>,
+    context: Context,
+    outcome: Outcome,
+) -> v1::AuditRecord {
     let evidence = |evidence| {
         let Evidence { registry, listed, version, list_date, file, file_sha256, suppression_id, rule_id, lifted } =
             evidence;
@@ -70,13 +82,15 @@ pub fn shown(place: (u64, u64), kind: Kind, record: &Record<'_>, by: Context, ou
         v1::Evidence { registry, listed, version, list_date, file, file_sha256, suppression_id, rule_id, rule, lifted }
     };
     let (outcome, call_id) = match kind {
-        Kind::Changes => (outcome.with("entry_id", record.id), ""),
-        Kind::Checks => (outcome, record.id),
-        Kind::Calls => (by.call.iter().fold(outcome, |outcome, (name, value)| outcome.with(name, value)), record.id),
+        RecordKind::Changes => (outcome.with("entry_id", record.id), ""),
+        RecordKind::Checks => (outcome, record.id),
+        RecordKind::Calls => {
+            (context.call.iter().fold(outcome, |outcome, (name, value)| outcome.with(name, value)), record.id)
+        }
     };
     v1::AuditRecord {
-        id: RecordId(place.0, place.1 as usize).to_string(),
-        at: format!("{:.3}", words::moment(record.at_ms)),
+        id: RecordId(position.0, position.1 as usize).to_string(),
+        at: format!("{:.3}", convert::timestamp(record.at_ms)),
         event: outcome.event,
         phone_number: if record.number == 0 { String::new() } else { format!("+{}", record.number) },
         verdict: outcome.verdict,
@@ -84,123 +98,125 @@ pub fn shown(place: (u64, u64), kind: Kind, record: &Record<'_>, by: Context, ou
         reasons: outcome.reasons,
         evidence: outcome.evidence.into_iter().map(evidence).collect(),
         call_id: call_id.into(),
-        checked_by: by.checked_by,
-        brand: by.brand,
-        campaign: by.campaign,
-        key: by.key,
-        router: by.router,
-        api: by.api,
+        checked_by: context.checked_by,
+        brand: context.brand,
+        campaign: context.campaign,
+        key: context.key,
+        router: context.router,
+        api: context.api,
         latency_us: record.micros,
-        revision: by.revision,
+        revision: context.revision,
         details: outcome.details,
     }
 }
 
-fn cursor(text: &str) -> Result<(Date, RecordId), Invalid> {
-    let read = text.split_once('_').and_then(|(day, id)| Some((day.parse().ok()?, id.parse().ok()?)));
-    read.ok_or_else(|| Invalid::new("cursor", "must be the cursor returned with the previous page"))
+fn parse_cursor(text: &str) -> Result<(Date, RecordId), InvalidField> {
+    let parsed = text.split_once('_').and_then(|(day, id)| Some((day.parse().ok()?, id.parse().ok()?)));
+    parsed.ok_or_else(|| InvalidField::new("cursor", "must be the cursor returned with the previous page"))
 }
 
-// === impl Facts ===
+// === impl BlockFacts ===
 
-impl Facts {
-    /// Those of erased records are empty.
-    pub fn of(records: &Records) -> Facts {
-        fn all<T: Fact>(texts: &[String]) -> Vec<T> {
+impl BlockFacts {
+    /// Decodes a block's contexts and outcomes. Those of erased records are empty.
+    pub fn decode(records: &Records) -> BlockFacts {
+        fn decode_all<T: Fact>(texts: &[String]) -> Vec<T> {
             texts.iter().map(|text| T::decode(text).unwrap_or_default()).collect()
         }
-        Facts { contexts: all(records.contexts()), outcomes: all(records.outcomes()) }
+        BlockFacts { contexts: decode_all(records.contexts()), outcomes: decode_all(records.outcomes()) }
     }
 }
 
 // === impl Audit ===
 
 impl Audit {
-    /// A page of records.
+    /// Returns one page of the records that match a filter.
     pub async fn search(
         &self,
         reader: Reader,
-        asked: v1::SearchAuditRequest,
+        request: v1::SearchAuditRequest,
     ) -> Result<v1::SearchAuditResponse, Error> {
-        let given = asked.filter.unwrap_or_default();
-        let (filter, folder) = (Filter::read(&given)?, self.folder(reader, given.cluster)?);
-        let limit = match asked.limit {
-            0 => PAGE,
-            limit @ 1..=MAX_PAGE => limit,
-            _ => return Err(Invalid::new("limit", format!("must be 1 to {MAX_PAGE}")).into()),
+        let raw_filter = request.filter.unwrap_or_default();
+        let (filter, dir) = (Filter::from_proto(&raw_filter)?, self.archive_dir(reader, raw_filter.cluster)?);
+        let limit = match request.limit {
+            0 => DEFAULT_PAGE_SIZE,
+            limit @ 1..=MAX_PAGE_SIZE => limit,
+            _ => return Err(InvalidField::new("limit", format!("must be 1 to {MAX_PAGE_SIZE}")).into()),
         };
-        let (mut scope, mut from) = (filter.scope(&folder), RecordId::default());
-        let (log, behind) = if asked.cursor.is_empty() {
-            self.read(&folder, "search", Instant::now() + CATCH_UP).await?
+        let (mut scope, mut from) = (filter.scope(&dir), RecordId::default());
+        let (log, behind) = if request.cursor.is_empty() {
+            self.prepare_read(&dir, "search", Instant::now() + CATCH_UP_TIMEOUT).await?
         } else {
             let day;
-            (day, from) = cursor(&asked.cursor)?;
+            (day, from) = parse_cursor(&request.cursor)?;
             (scope.days, scope.from_index) = (day..=*scope.days.end(), from.0);
             (self.archiver()?.log().await?, false)
         };
-        let (mut walk, deadline) = (self.walk(&log, scope).await?, Instant::now() + LOOK);
+        let (mut scan, deadline) = (self.scan(&log, scope).await?, Instant::now() + PAGE_TIMEOUT);
         let mut page = v1::SearchAuditResponse { behind, ..v1::SearchAuditResponse::default() };
-        while let Some((name, block)) = walk.next().await? {
-            let ends = |page, next: RecordId| v1::SearchAuditResponse {
-                cursor: format!("{}_{next}", name.shelf.day),
-                omissions: dnc_diagnostic::messages(&walk.omissions().notes()),
-                diagnostics: walk.omissions().notes(),
+        while let Some((name, block)) = scan.next().await? {
+            let with_cursor = |page, next: RecordId| v1::SearchAuditResponse {
+                cursor: format!("{}_{next}", name.partition.day),
+                omissions: dnc_diagnostic::messages(&scan.omissions().notes()),
+                diagnostics: scan.omissions().notes(),
                 ..page
             };
             let first = if name.index == from.0 { from.1 } else { 0 };
-            for (id, record) in block.iter().flat_map(|block| matching(&name, block, &filter, first)) {
+            for (id, record) in block.iter().flat_map(|block| matching_records(&name, block, &filter, first)) {
                 if page.records.len() == limit as usize {
-                    return Ok(ends(page, id));
+                    return Ok(with_cursor(page, id));
                 }
                 page.records.push(record);
             }
             if Instant::now() >= deadline {
-                return Ok(ends(page, RecordId(name.index + 1, 0)));
+                return Ok(with_cursor(page, RecordId(name.index + 1, 0)));
             }
         }
         Ok(v1::SearchAuditResponse {
-            omissions: dnc_diagnostic::messages(&walk.omissions().notes()),
-            diagnostics: walk.omissions().notes(),
+            omissions: dnc_diagnostic::messages(&scan.omissions().notes()),
+            diagnostics: scan.omissions().notes(),
             ..page
         })
     }
 
-    /// The log for somebody who reads a folder of it, with all that this router has recorded by now; and whether it lacks something.
-    /// That they read it is recorded too, without what they look for: that would name a person once more.
-    pub fn read<'a>(
+    /// Archives everything that this router has recorded so far, before a read of the archive directory `dir`. Returns
+    /// the log, and `true` if some records are still missing from it.
+    ///
+    /// Also records the read, but not its filter, which would identify a person in yet another record.
+    pub fn prepare_read<'a>(
         &'a self,
-        folder: &'a str,
-        how: &'a str,
+        dir: &'a str,
+        operation: &'a str,
         deadline: Instant,
     ) -> BoxFuture<'a, Result<(Arc<Log>, bool), Error>> {
         Box::pin(async move {
             let archiver = self.archiver()?;
-            let soon = deadline.min(Instant::now() + CATCH_UP / 4);
-            let is_sent = self.recorder.is_replicated(self.recorder.so_far(), soon).await;
+            let flush_deadline = deadline.min(Instant::now() + CATCH_UP_TIMEOUT / 4);
+            let is_flushed = self.recorder.wait_replicated(self.recorder.current_receipt(), flush_deadline).await;
             let (log, behind) = archiver.catch_up(deadline).await?;
-            self.note_read(folder, how);
-            Ok((log, behind || !is_sent))
+            self.record_read(dir, operation);
+            Ok((log, behind || !is_flushed))
         })
     }
 
-    /// Records that somebody has read a folder.
-    pub(crate) fn note_read(&self, folder: &str, how: &str) {
-        let tenant = self.cluster.known().catalog.tenant_named(folder).map(|tenant| tenant.id);
-        debug_assert!(tenant.is_some() || folder == CLUSTER);
-        self.note(tenant, &actor::current(), None, &Outcome::of("audit_read").with("how", how));
+    /// Records that the current client has read an archive directory.
+    pub(crate) fn record_read(&self, dir: &str, operation: &str) {
+        let tenant = self.cluster.snapshot().catalog.tenant_named(dir).map(|tenant| tenant.id);
+        debug_assert!(tenant.is_some() || dir == CLUSTER);
+        self.record_action(tenant, &actor::current(), None, &Outcome::new("audit_read").with("how", operation));
     }
 
-    /// Brings the index by number up to date.
+    /// Brings the phone number index up to date.
     pub async fn index(&self) -> Result<v1::AuditIndex, Error> {
         let work = async {
             let archiver = self.archiver()?;
-            archiver.index_all(&archiver.catch_up(Instant::now() + CATCH_UP).await?.0).await
+            archiver.index_all(&archiver.catch_up(Instant::now() + CATCH_UP_TIMEOUT).await?.0).await
         };
-        self.bounded(self.slot(Account::Cluster)?, LONG, work).await
+        self.run_job(self.acquire_slot(Account::Cluster)?, JOB_TIMEOUT, work).await
     }
 
-    /// The blocks of a scope.
-    pub fn walk<'a>(&'a self, log: &'a Arc<Log>, scope: Scope) -> BoxFuture<'a, Result<Walk, Error>> {
-        Box::pin(async move { Walk::new(self.archiver()?, log, scope).await })
+    /// Starts a scan of the blocks in `scope`.
+    pub fn scan<'a>(&'a self, log: &'a Arc<Log>, scope: Scope) -> BoxFuture<'a, Result<BlockScan, Error>> {
+        Box::pin(async move { BlockScan::new(self.archiver()?, log, scope).await })
     }
 }

@@ -1,7 +1,7 @@
 //! The status of the audit log, and closing it.
 
-use dnc_clock::time;
-use dnc_cluster::decide;
+use dnc_clock::format_rfc3339;
+use dnc_cluster::commit;
 use dnc_core::catalog::Change;
 use dnc_core::ids::TenantId;
 use dnc_diagnostic::Diagnose;
@@ -14,11 +14,12 @@ use crate::{Audit, Error};
 // === impl Audit ===
 
 impl Audit {
-    /// Whether a log is open, and a tenant's policy.
+    /// Returns the state of the log and the tenant's audit policy.
     pub fn status(&self, tenant: TenantId) -> BoxFuture<'_, Result<v1::AuditStatus, Error>> {
         Box::pin(async move {
-            let known = self.cluster.known();
-            let (audit, tenant) = (&known.catalog.audit, known.catalog.tenants.get(&tenant).ok_or(Error::NotReady)?);
+            let snapshot = self.cluster.snapshot();
+            let (audit, tenant) =
+                (&snapshot.catalog.audit, snapshot.catalog.tenants.get(&tenant).ok_or(Error::NotReady)?);
             let mut problem = self.archiver.as_ref().map(|archiver| archiver.problem()).unwrap_or_default();
             let mut status = v1::AuditStatus {
                 open: audit.log.is_some(),
@@ -32,8 +33,10 @@ impl Audit {
             if status.open {
                 match Head::read(&self.cluster).await {
                     Ok(Head { drained_ms: 0, .. }) => {}
-                    Ok(head) => (status.entries, status.archived_at) = (head.tree.size, time(head.drained_ms)),
-                    Err(why) => problem = why.diagnostic(),
+                    Ok(head) => {
+                        (status.entries, status.archived_at) = (head.tree.size, format_rfc3339(head.drained_ms))
+                    }
+                    Err(error) => problem = error.diagnostic(),
                 }
             }
             Ok(v1::AuditStatus { problem: problem.message, problem_code: problem.code, ..status })
@@ -42,8 +45,8 @@ impl Audit {
 
     /// Closes the log.
     pub async fn close(&self, tenant: TenantId) -> Result<v1::AuditStatus, Error> {
-        if self.cluster.known().catalog.audit.log.is_some() {
-            decide::propose(&self.cluster, &Change::CloseAudit, decide::deadline()).await?;
+        if self.cluster.snapshot().catalog.audit.log.is_some() {
+            commit::propose(&self.cluster, &Change::CloseAudit, commit::deadline()).await?;
         }
         self.status(tenant).await
     }

@@ -1,18 +1,18 @@
-//! What is counted of the audit log.
+//! The metrics of the audit log.
 
 use metrics::{counter, gauge};
 
-/// All that waited at this time is in the archive, milliseconds since 1970.
-pub fn archived(ms: u64) {
+/// Records that everything queued up to this time (Unix milliseconds) is archived.
+pub fn set_archived_time(ms: u64) {
     gauge!("dnc_audit_archived_timestamp_seconds").set(ms as f64 / 1_000.0);
 }
 
-/// So many gaps were written into the log.
-pub fn gaps(count: u64) {
+/// Counts gaps that were written to the log.
+pub fn count_gaps(count: u64) {
     counter!("dnc_audit_gaps_total").increment(count);
 }
 
-/// Whether a witness has signed when it was asked last.
-pub fn witness(name: &str, has_signed: bool) {
+/// Records whether a witness signed the last checkpoint sent to it.
+pub fn set_witness_status(name: &str, has_signed: bool) {
     gauge!("dnc_audit_witness_signs", "witness" => name.to_owned()).set(f64::from(u8::from(has_signed)));
 }

@@ -5,15 +5,15 @@
 use std::path::{Path, PathBuf};
 
 use dnc_clock::now_ms;
-use dnc_cluster::testing::{Fake, clear, number};
-use dnc_core::catalog::Founding;
+use dnc_cluster::testing::{FakeCluster, clear, number};
+use dnc_core::catalog::BootstrapConfig;
 use dnc_core::tenant::DEFAULT_TENANT_ID;
-use dnc_core::verdict::{CallScope, Judgement};
+use dnc_core::verdict::{CallScope, Evaluation};
 use dnc_pipeline::AuditIds;
 use dnc_proof::note::PublicKey;
 use dnc_proof::proof::Proof;
 use dnc_proto::v1;
-use dnc_read::route::Judgements;
+use dnc_read::route::Evaluations;
 use tempfile::TempDir;
 use tokio::time::Instant;
 
@@ -25,91 +25,92 @@ pub const ANN: &str = "+12015550100";
 pub const BOB: &str = "+12015550101";
 
 /// A cluster with an open log, and a router that has its archive.
-pub struct Desk {
-    pub fake: Fake,
+pub struct AuditFixture {
+    pub fake: FakeCluster,
     pub audit: Audit,
-    pub folder: TempDir,
+    pub dir: TempDir,
 }
 
-/// A router of a cluster, with the archive in a folder.
-pub fn router(fake: &Fake, folder: &Path, take_over: &str) -> Audit {
-    let key_file = folder.join("audit.key");
+/// Starts the audit service of one router, with its archive in `dir`.
+pub fn start_router(fake: &FakeCluster, dir: &Path, take_over: &str) -> Audit {
+    let key_file = dir.join("audit.key");
     std::fs::write(&key_file, "07".repeat(32)).expect("written");
-    std::fs::create_dir_all(folder.join("archive")).expect("made");
-    let place = format!("file://{}/archive", folder.display());
-    let options = AuditOptions { place, key_file, take_over: take_over.into(), ..AuditOptions::default() };
+    std::fs::create_dir_all(dir.join("archive")).expect("create the directory");
+    let location = format!("file://{}/archive", dir.display());
+    let options = AuditOptions { place: location, key_file, take_over: take_over.into(), ..AuditOptions::default() };
     let audit = Audit::new(fake.shared(), &options, CancellationToken::new());
     tokio::spawn(audit.recorder().clone().run());
     audit.with_archive(&options, &SyncOptions::default()).expect("an archive")
 }
 
-/// Has a router replicate the records of checks that were answered alike.
-pub async fn check_at(audit: &Audit, tenant: TenantId, at_ms: u64, numbers: &[&str], judgement: Judgement) {
+/// Records checks that all had the same evaluation, and waits until the records are replicated.
+pub async fn check_at(audit: &Audit, tenant: TenantId, at_ms: u64, numbers: &[&str], evaluation: Evaluation) {
     let numbers: Vec<_> = numbers.iter().map(|text| number(text)).collect();
-    let receipt = audit.recorder().checks(&CheckRecord {
-        asker: &CallScope::tenant(tenant),
-        asked: &[AuditIds { key: "dialer", call_id: "call-1", checked_by: "agent" }],
+    let receipt = audit.recorder().record_checks(&CheckRecord {
+        scope: &CallScope::tenant(tenant),
+        ids: &[AuditIds { key: "dialer", call_id: "call-1", checked_by: "agent" }],
         api: "grpc",
         call_later: false,
         numbers: &numbers,
-        judgements: &Judgements::all(judgement, numbers.len()),
-        asks_again: false,
+        evaluations: &Evaluations::uniform(evaluation, numbers.len()),
+        will_retry: false,
         revision: 7,
         at_ms,
         micros: 90,
     });
-    assert!(audit.recorder().is_replicated(receipt, soon()).await);
+    assert!(audit.recorder().wait_replicated(receipt, test_deadline()).await);
 }
 
-pub fn other_cluster() -> Fake {
-    let (mut catalog, fake) = (Fake::upgraded().known().catalog.clone(), Fake::empty());
-    catalog.founding = catalog.founding.map(|founding| Founding { cluster: 2, ..founding });
-    fake.begin_with(catalog);
+pub fn other_cluster() -> FakeCluster {
+    let (mut catalog, fake) = (FakeCluster::upgraded().snapshot().catalog.clone(), FakeCluster::empty());
+    catalog.bootstrap = catalog.bootstrap.map(|bootstrap| BootstrapConfig { cluster: 2, ..bootstrap });
+    fake.set_catalog(catalog);
     fake
 }
 
-pub fn soon() -> Instant {
+pub fn test_deadline() -> Instant {
     Instant::now() + Duration::from_secs(30)
 }
 
-pub fn of_number(phone_number: &str) -> v1::AuditFilter {
+pub fn number_filter(phone_number: &str) -> v1::AuditFilter {
     v1::AuditFilter { phone_number: phone_number.into(), ..v1::AuditFilter::default() }
 }
 
-/// All files below a folder.
-pub fn files(folder: &Path) -> Vec<PathBuf> {
-    let paths = std::fs::read_dir(folder).into_iter().flatten().map(|entry| entry.expect("an entry").path());
-    paths.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect()
+/// Lists the files in a directory, recursively.
+pub fn list_files(dir: &Path) -> Vec<PathBuf> {
+    let paths = std::fs::read_dir(dir).into_iter().flatten().map(|entry| entry.expect("an entry").path());
+    paths.flat_map(|path| if path.is_dir() { list_files(&path) } else { vec![path] }).collect()
 }
 
-/// Makes a folder what another one is.
-pub fn copy(from: &Path, to: &Path) {
+/// Replaces `to` with a recursive copy of `from`.
+pub fn copy_dir(from: &Path, to: &Path) {
     let _ = std::fs::remove_dir_all(to);
-    for file in files(from) {
-        let target = to.join(file.strip_prefix(from).expect("below it"));
-        std::fs::create_dir_all(target.parent().expect("a folder")).expect("made");
+    for file in list_files(from) {
+        let target = to.join(file.strip_prefix(from).expect("the file is under the source directory"));
+        std::fs::create_dir_all(target.parent().expect("a directory")).expect("create the directory");
         std::fs::copy(file, target).expect("copied");
     }
 }
 
-impl Desk {
-    pub async fn open() -> Desk {
-        let (fake, folder) = (Fake::upgraded(), tempfile::tempdir().expect("a folder"));
-        let desk = Desk { audit: router(&fake, folder.path(), ""), fake, folder };
-        desk.archive().await;
-        desk
+impl AuditFixture {
+    pub async fn open() -> AuditFixture {
+        let (fake, dir) = (FakeCluster::upgraded(), tempfile::tempdir().expect("a directory"));
+        let fixture = AuditFixture { audit: start_router(&fake, dir.path(), ""), fake, dir };
+        fixture.archive().await;
+        fixture
     }
 
-    pub fn path(&self, below: &str) -> PathBuf {
-        self.folder.path().join(below)
+    pub fn path(&self, relative: &str) -> PathBuf {
+        self.dir.path().join(relative)
     }
 
-    pub fn key(&self) -> PublicKey {
-        self.fake.known().catalog.audit.log.as_ref().expect("open").key.parse().expect("a key")
+    pub fn public_key(&self) -> PublicKey {
+        self.fake.snapshot().catalog.audit.log.as_ref().expect("open").key.parse().expect("a key")
     }
 
     pub async fn archive(&self) {
-        let (_, behind) = self.audit.archiver().expect("it has one").catch_up(soon()).await.expect("archived");
+        let (_, behind) =
+            self.audit.archiver().expect("an archiver").catch_up(test_deadline()).await.expect("archived");
         assert!(!behind);
     }
 
@@ -118,12 +119,12 @@ impl Desk {
     }
 
     pub async fn search(&self, filter: v1::AuditFilter) -> Result<Vec<v1::AuditRecord>, Error> {
-        let asked = v1::SearchAuditRequest { filter: Some(filter), limit: 1_000, cursor: String::new() };
-        Ok(self.audit.search(READER, asked).await?.records)
+        let request = v1::SearchAuditRequest { filter: Some(filter), limit: 1_000, cursor: String::new() };
+        Ok(self.audit.search(READER, request).await?.records)
     }
 
     pub async fn history(&self, phone_number: &str) -> Vec<v1::AuditRecord> {
-        self.search(of_number(phone_number)).await.expect("found")
+        self.search(number_filter(phone_number)).await.expect("the search should succeed")
     }
 
     pub async fn index(&self) {
@@ -132,16 +133,16 @@ impl Desk {
     }
 
     pub async fn prove(&self, id: &str) -> Result<Proof, Error> {
-        let proved = self.audit.prove(READER, v1::ProveRecordRequest { id: id.into(), cluster: false }).await?;
-        Ok(Proof::decode(&proved.proof).expect("a proof"))
+        let response = self.audit.prove(READER, v1::ProveRecordRequest { id: id.into(), cluster: false }).await?;
+        Ok(Proof::decode(&response.proof).expect("a proof"))
     }
 
-    /// What somebody finds who has the public key alone.
+    /// Verifies the archive offline, with only the public key. `since` contains earlier checkpoints.
     pub async fn verify(&self, since: &[&str]) -> v1::AuditVerification {
-        let (key, place) = (&self.key(), &self.path("archive").display().to_string());
+        let (key, location) = (&self.public_key(), &self.path("archive").display().to_string());
         let open = |note: &&str| dnc_proof::checkpoint::Checkpoint::open(note, key).expect("a checkpoint");
         let since = since.iter().map(open).collect();
-        let asked = Offline { place, keys_place: None, key_file: None, key, since, witnesses: &[] };
-        verify_offline(asked).await.expect("verified")
+        let options = OfflineOptions { location, keys_location: None, key_file: None, key, since, witnesses: &[] };
+        verify_offline(options).await.expect("verified")
     }
 }

@@ -1,49 +1,50 @@
-//! A version of a bulk registry as a file: its blocks one after the other, each as its id (8 bytes), the length of its
-//! content (2 bytes; both big-endian) and its content, which is canonical. The order is that of the shards that it was
-//! read from, and means nothing.
+//! The backup file format of a list version: a sequence of blocks, each covering 10,000 consecutive phone numbers.
+//!
+//! A block is stored as its ID (8 bytes, big-endian), its content length (2 bytes, big-endian) and its canonical
+//! content. Blocks appear in the order of the shards they were read from, which readers must not rely on.
 
 use dnc_core::block::{Block, BlockId};
 
-/// Bytes before a block's content.
-const HEAD: usize = 8 + 2;
+/// The block ID and the content length.
+const HEADER_BYTES: usize = 8 + 2;
 
-/// Bytes that are no blocks.
+/// An invalid or truncated block, with its byte offset in the file.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid block at byte {0}")]
-pub struct NoBlock(u64);
+pub struct InvalidBlockError(u64);
 
-/// Takes blocks out of bytes that come in pieces.
+/// Decodes blocks incrementally from chunks of a file.
 #[derive(Default)]
-pub struct Blocks {
+pub struct BlockDecoder {
     buffer: Vec<u8>,
-    at: usize,
-    /// Bytes before the buffer.
-    before: u64,
+    position: usize,
+    /// The file offset at which `buffer` starts.
+    buffer_offset: u64,
 }
 
-/// Adds a block to the bytes of a file.
-pub fn put(id: BlockId, block: &Block, bytes: &mut Vec<u8>) {
+/// Appends the encoded block to `bytes`.
+pub fn encode(id: BlockId, block: &Block, bytes: &mut Vec<u8>) {
     let content = block.as_bytes();
     bytes.extend_from_slice(&id.0.to_be_bytes());
     bytes.extend_from_slice(&u16::try_from(content.len()).expect("a block has 1,250 bytes at most").to_be_bytes());
     bytes.extend_from_slice(content);
 }
 
-// === impl Blocks ===
+// === impl BlockDecoder ===
 
-impl Blocks {
-    /// More bytes.
-    pub fn push(&mut self, piece: &[u8]) {
-        self.buffer.drain(..self.at);
-        self.before += self.at as u64;
-        self.at = 0;
-        self.buffer.extend_from_slice(piece);
+impl BlockDecoder {
+    /// Buffers the next chunk of the file.
+    pub fn push(&mut self, chunk: &[u8]) {
+        self.buffer.drain(..self.position);
+        self.buffer_offset += self.position as u64;
+        self.position = 0;
+        self.buffer.extend_from_slice(chunk);
     }
 
-    /// The next whole block.
-    pub fn next(&mut self) -> Result<Option<(BlockId, Block)>, NoBlock> {
-        let no_block = NoBlock(self.before + self.at as u64);
-        let rest = &self.buffer[self.at..];
+    /// Returns the next block, or `None` if more input is needed.
+    pub fn next_block(&mut self) -> Result<Option<(BlockId, Block)>, InvalidBlockError> {
+        let error = InvalidBlockError(self.buffer_offset + self.position as u64);
+        let rest = &self.buffer[self.position..];
         let Some((id, rest)) = rest.split_first_chunk::<8>() else {
             return Ok(None);
         };
@@ -57,16 +58,20 @@ impl Blocks {
         match Block::from_bytes(content) {
             Ok(block) if !block.is_empty() => {
                 let id = BlockId(u64::from_be_bytes(*id));
-                self.at += HEAD + length;
+                self.position += HEADER_BYTES + length;
                 Ok(Some((id, block)))
             }
-            _ => Err(no_block),
+            _ => Err(error),
         }
     }
 
-    /// Whether nothing is left of what came.
-    pub fn end(&self) -> Result<(), NoBlock> {
-        if self.at == self.buffer.len() { Ok(()) } else { Err(NoBlock(self.before + self.at as u64)) }
+    /// Fails if undecoded bytes remain. Call this at the end of the file.
+    pub fn finish(&self) -> Result<(), InvalidBlockError> {
+        if self.position == self.buffer.len() {
+            Ok(())
+        } else {
+            Err(InvalidBlockError(self.buffer_offset + self.position as u64))
+        }
     }
 }
 
@@ -77,45 +82,45 @@ mod tests {
 
     use super::*;
 
-    fn block(lines: &[u16]) -> Block {
+    fn block(suffixes: &[u16]) -> Block {
         let mut builder = BlockBuilder::new();
-        for line in lines {
-            builder.insert(*line).expect("a line");
+        for suffix in suffixes {
+            builder.insert(*suffix).expect("suffix should be below 10,000");
         }
         builder.build()
     }
 
     proptest! {
         #[test]
-        fn blocks_read_back_however_their_bytes_are_cut(
+        fn blocks_round_trip_with_any_chunk_size(
             written in proptest::collection::vec((any::<u64>(), proptest::collection::vec(0u16..10_000, 1..900)), 0..6),
-            cut in 1usize..4_000,
+            chunk_size in 1usize..4_000,
         ) {
-            let written: Vec<_> = written.into_iter().map(|(id, lines)| (BlockId(id), block(&lines))).collect();
+            let written: Vec<_> = written.into_iter().map(|(id, suffixes)| (BlockId(id), block(&suffixes))).collect();
             let mut bytes = Vec::new();
-            written.iter().for_each(|(id, block)| put(*id, block, &mut bytes));
-            let (mut blocks, mut read) = (Blocks::default(), Vec::new());
-            for piece in bytes.chunks(cut) {
-                blocks.push(piece);
-                while let Some(next) = blocks.next().expect("blocks") {
+            written.iter().for_each(|(id, block)| encode(*id, block, &mut bytes));
+            let (mut decoder, mut read) = (BlockDecoder::default(), Vec::new());
+            for chunk in bytes.chunks(chunk_size) {
+                decoder.push(chunk);
+                while let Some(next) = decoder.next_block().expect("blocks") {
                     read.push(next);
                 }
             }
-            prop_assert_eq!(blocks.end(), Ok(()));
+            prop_assert_eq!(decoder.finish(), Ok(()));
             prop_assert_eq!(read, written);
         }
     }
 
     #[test]
-    fn what_is_cut_short_or_no_block_is_noticed() {
+    fn truncated_or_empty_block_is_rejected() {
         let mut bytes = Vec::new();
-        put(BlockId(1_201_555), &block(&[1, 2]), &mut bytes);
-        let mut blocks = Blocks::default();
-        blocks.push(&bytes[..bytes.len() - 1]);
-        assert_eq!(blocks.next(), Ok(None));
-        assert_eq!(blocks.end(), Err(NoBlock(0)));
-        let mut blocks = Blocks::default();
-        blocks.push(&[0; HEAD]);
-        assert_eq!(blocks.next(), Err(NoBlock(0)));
+        encode(BlockId(1_201_555), &block(&[1, 2]), &mut bytes);
+        let mut decoder = BlockDecoder::default();
+        decoder.push(&bytes[..bytes.len() - 1]);
+        assert_eq!(decoder.next_block(), Ok(None));
+        assert_eq!(decoder.finish(), Err(InvalidBlockError(0)));
+        let mut decoder = BlockDecoder::default();
+        decoder.push(&[0; HEADER_BYTES]);
+        assert_eq!(decoder.next_block(), Err(InvalidBlockError(0)));
     }
 }

@@ -1,5 +1,8 @@
-//! The catalog as a file, and what of it is restored: tenants, registries with their active version, rules, API keys. Nodes, the
-//! shard map and plans belong to a cluster and stay there; other versions are in the file as evidence alone.
+//! The part of the catalog (cluster metadata) that a backup stores.
+//!
+//! A restore brings back tenants, registries with their active version, rules and API keys. Nodes, the shard map and
+//! rebalance plans are specific to a cluster and are left out. The metadata of inactive versions is stored only as
+//! evidence.
 
 use std::collections::BTreeMap;
 
@@ -11,26 +14,26 @@ use dnc_core::rule::Rule;
 use dnc_core::tenant::Tenant;
 use serde::{Deserialize, Serialize};
 
-use super::lines::Names;
+use super::lines::NameMap;
 
-/// The catalog's own file.
-pub const CATALOG: &str = "catalog.json";
+/// The name of the catalog file in a backup.
+pub const CATALOG_FILE: &str = "catalog.json";
 
-/// What a backup holds of a catalog.
+/// The catalog data that is stored in a backup or in the change log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Kept {
+pub struct CatalogBackup {
     /// All tenants.
     pub tenants: Vec<Tenant>,
-    /// All registries, with all that is known of their versions. Keys of providers are encrypted.
+    /// All registries, with the metadata of their versions. List provider credentials are encrypted.
     pub registries: Vec<Registry>,
     /// All rules.
     pub rules: Vec<Rule>,
-    /// The last ids that were given.
+    /// The ID counters: the most recently assigned IDs.
     pub next: NextIds,
-    /// The API keys. Kept from feature level 5.
+    /// The API keys. `None` below feature level 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub keys: Option<KeptKeys>,
+    pub keys: Option<ApiKeyBackup>,
     /// If the cluster had an unconfirmed restore: the time after which it may lack changes, in milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incomplete_after_ms: Option<u64>,
@@ -38,28 +41,28 @@ pub struct Kept {
 
 /// The hashes of API keys, never the keys themselves.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KeptKeys {
-    /// The secrets under which they were hashed, newest first.
+pub struct ApiKeyBackup {
+    /// The HMAC secrets that the API keys were hashed with, newest first.
     pub hmac_keys: Vec<[u8; 32]>,
-    /// The keys.
+    /// The hash and metadata of each API key.
     pub records: Vec<KeyRecord>,
 }
 
-impl KeptKeys {
-    /// Applies the revocations and rotations of a later time.
-    pub fn end_as_in(&mut self, later: &KeptKeys) {
+impl ApiKeyBackup {
+    /// Applies the revocations and rotations recorded in `later`. Keys that exist only in `later` are not added.
+    pub fn apply_revocations(&mut self, later: &ApiKeyBackup) {
         let later: BTreeMap<_, _> = later.records.iter().map(|key| (key.id, key)).collect();
-        // Only a key that has ended is ever deleted.
+        // Only expired or revoked keys are ever deleted, so drop a key that `later` lacks.
         self.records = self.records.iter().filter_map(|key| later.get(&key.id).copied().cloned()).collect();
     }
 }
 
-// === impl Kept ===
+// === impl CatalogBackup ===
 
-impl Kept {
-    /// What is kept of a catalog.
-    pub fn of(catalog: &Catalog) -> Self {
-        let keys = || KeptKeys {
+impl CatalogBackup {
+    /// Copies the backed-up data from `catalog`.
+    pub fn from_catalog(catalog: &Catalog) -> Self {
+        let keys = || ApiKeyBackup {
             // Without keys there is no reason to store the secret.
             hmac_keys: match catalog.keys.all.is_empty() {
                 true => Vec::new(),
@@ -78,47 +81,51 @@ impl Kept {
         }
     }
 
-    /// Only what a restore needs.
+    /// Like [`Self::from_catalog`], but with only the registry state that a restore needs.
     pub fn restorable(catalog: &Catalog) -> Self {
-        let kept = Self::of(catalog);
-        Self { registries: kept.registries.iter().map(alone).collect(), ..kept }
+        let saved = Self::from_catalog(catalog);
+        Self { registries: saved.registries.iter().map(with_active_version_only).collect(), ..saved }
     }
 
-    /// The names of its tenants and registries.
-    pub fn names(&self) -> Names {
-        Names::new(
+    /// Returns the mapping between the IDs and names of the tenants and registries.
+    pub fn names(&self) -> NameMap {
+        NameMap::new(
             self.tenants.iter().map(|tenant| (tenant.id, tenant.name.clone())).collect(),
             self.registries.iter().map(|registry| (registry.id, registry.name.clone())).collect(),
         )
     }
 
-    /// What a catalog is told of it, part by part.
-    pub fn parts(&self) -> impl Iterator<Item = RestorePart> + '_ {
+    /// Splits the data into the parts that a restore stages in the new catalog, in order.
+    pub fn restore_parts(&self) -> impl Iterator<Item = RestorePart> + '_ {
         let tenants = self.tenants.iter().cloned().map(RestorePart::Tenant);
-        let (live, lists): (Vec<_>, Vec<_>) = self.registries.iter().partition(|registry| registry.kind.is_live());
-        // Opt-outs are accepted again as soon as their registry is staged.
-        let registries = live.into_iter().chain(lists).map(|registry| RestorePart::Registry(Box::new(alone(registry))));
+        let (internal, lists): (Vec<_>, Vec<_>) =
+            self.registries.iter().partition(|registry| registry.kind.is_internal());
+        // Internal registries go first, because opt-outs are accepted again as soon as their registry is staged.
+        let registries = internal
+            .into_iter()
+            .chain(lists)
+            .map(|registry| RestorePart::Registry(Box::new(with_active_version_only(registry))));
         let rules = self.rules.iter().cloned().map(RestorePart::Rule);
         registries.chain(tenants).chain(rules)
     }
 }
 
-/// Takes the list out of a registry, which then makes the numbers that it covered UNKNOWN until it is loaded again.
+/// Removes a registry's list. The numbers that it covered are UNKNOWN until it is loaded again.
 pub fn unload(registry: &mut Registry) {
-    *registry = Registry { active: None, versions: BTreeMap::new(), ..alone(registry) };
+    *registry = Registry { active: None, versions: BTreeMap::new(), ..with_active_version_only(registry) };
     registry.sync.next_ms = registry.sync.next_ms.map(|_| 0);
 }
 
-/// A registry with its active version alone, made from no other.
-fn alone(registry: &Registry) -> Registry {
+/// Returns a copy of `registry` with only its active version, which no longer depends on any ancestor version.
+fn with_active_version_only(registry: &Registry) -> Registry {
     let mut registry = registry.clone();
-    // What only the other versions covered is owed all the same.
-    registry.given_up = registry.once_covered();
+    // The registry must still cover the area codes that only the dropped versions covered.
+    registry.discarded_coverage = registry.ever_covered();
     registry.versions.retain(|id, _| Some(*id) == registry.active);
     registry.versions.values_mut().for_each(|version| version.ancestry.clear());
     let sync =
         SyncState { claim: None, revisions: Default::default(), expiry: None, ..std::mem::take(&mut registry.sync) };
-    Registry { previous: None, summoned: None, sync, ..registry }
+    Registry { previous: None, preloading: None, sync, ..registry }
 }
 
 #[cfg(test)]
@@ -126,41 +133,41 @@ mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
     use dnc_core::area::Area;
-    use dnc_core::catalog::{Change, Decision, Founding, NewRegistry, Restored};
+    use dnc_core::catalog::{BootstrapConfig, Change, Decision, NewRegistry, RestoreRecord};
     use dnc_core::ids::{RegistryId, RequestId, TenantId};
     use dnc_core::registry::{
-        Claim, Content, Coverage, Fetch, LoadReport, Outcome, RegistryKind, Schedule, SealedKey, Settings, Source,
-        SyncRecord, Trigger,
+        Claim, Content, Coverage, FetchSettings, LoadReport, Outcome, RegistryKind, Schedule, SealedKey, Settings,
+        Source, SyncRecord, Trigger,
     };
     use dnc_core::rule::Pattern;
-    use dnc_core::tenant::{AreaSet, Holds, Requires, Terms};
+    use dnc_core::tenant::{AreaSet, ListTerms, RequiredCoverage, Subscriptions};
     use jiff::civil::date;
 
     use super::*;
 
-    fn done(catalog: &mut Catalog, change: Change) -> Decision {
+    fn apply_ok(catalog: &mut Catalog, change: Change) -> Decision {
         let decision = catalog.apply(change);
         assert!(!matches!(decision, Decision::Refused(_)), "{decision:?}");
         decision
     }
 
-    /// A catalog with all that one can hold.
-    fn filled() -> Catalog {
+    /// Builds a catalog with every kind of content.
+    fn populated_catalog() -> Catalog {
         let mut catalog = Catalog::default();
-        let founding = Founding { cluster: 1, log_key: [0; 32], shards: 2, replication: 3, initial_nodes: 3 };
-        done(&mut catalog, Change::Found(founding));
+        let config = BootstrapConfig { cluster: 1, log_key: [0; 32], shards: 2, replication: 3, initial_nodes: 3 };
+        apply_ok(&mut catalog, Change::Bootstrap(config));
         let key = SealedKey { nonce: [9; 12], ciphertext: vec![1, 2, 255] };
-        let fetch = Fetch { url: "s3://lists/x".into(), lookup_url: String::new(), key: Some(key) };
+        let fetch = FetchSettings { url: "s3://lists/x".into(), lookup_url: String::new(), key: Some(key) };
         let schedule = Some(Schedule { cron: "0 3 * * *".into(), time_zone: "UTC".into() });
         let settings = Settings { fetch: Some(fetch), schedule, ..Settings::default() };
         let new = NewRegistry { settings, ..NewRegistry::named("federal", RegistryKind::Federal) };
-        done(&mut catalog, Change::CreateRegistry(new));
-        let registry = catalog.registry_named("federal").expect("made").id;
+        apply_ok(&mut catalog, Change::CreateRegistry(new));
+        let registry = catalog.registry_named("federal").expect("registry should exist").id;
         let area: Area = "201".parse().expect("an area");
         for load in [u128::MAX, 7] {
             let from = catalog.active(registry);
-            let begun = done(&mut catalog, Change::BeginVersion { registry, load, now_ms: 5 });
-            let Decision::Version { id: version, .. } = begun else { panic!("{begun:?}") };
+            let decision = apply_ok(&mut catalog, Change::BeginVersion { registry, load, now_ms: 5 });
+            let Decision::Version { id: version, .. } = decision else { panic!("{decision:?}") };
             let source = Source {
                 list_date: date(2026, 11, 9),
                 file: "a.txt".into(),
@@ -177,8 +184,8 @@ mod tests {
                 unconfirmed: BTreeSet::new(),
                 report: LoadReport::default(),
             };
-            done(&mut catalog, Change::SealVersion { registry, version, content });
-            done(&mut catalog, Change::Activate { registry, version, from, now_ms: 6 });
+            apply_ok(&mut catalog, Change::SealVersion { registry, version, content });
+            apply_ok(&mut catalog, Change::Activate { registry, version, from, now_ms: 6 });
         }
         let record = SyncRecord {
             sync: u128::MAX - 1,
@@ -192,12 +199,12 @@ mod tests {
             unchanged: 0,
             message: String::new(),
         };
-        done(&mut catalog, Change::EndSync { registry, record, next_ms: Some(9) });
+        apply_ok(&mut catalog, Change::EndSync { registry, record, next_ms: Some(9) });
         let claim = Claim { sync: 3, router: "r".into(), since_ms: 1, until_ms: 5 };
-        done(&mut catalog, Change::ClaimSync { registry, claim });
+        apply_ok(&mut catalog, Change::ClaimSync { registry, claim });
         let areas = BTreeMap::from([(registry, AreaSet::These(BTreeSet::from([area])))]);
-        let terms = Terms { holds: Holds::These(areas), requires: Requires::default() };
-        done(&mut catalog, Change::CreateTenant { name: "acme".into(), terms });
+        let terms = ListTerms { subscriptions: Subscriptions::These(areas), requires: RequiredCoverage::default() };
+        apply_ok(&mut catalog, Change::CreateTenant { name: "acme".into(), terms });
         for (id, (kind, text)) in (1u128..).zip([("area_code", "201"), ("prefix", "201555"), ("regex", r"^\+1201")]) {
             let rule = Rule {
                 id: RequestId(u128::MAX - id),
@@ -207,44 +214,44 @@ mod tests {
                 author: "a".into(),
                 created_ms: 3,
             };
-            done(&mut catalog, Change::AddRule(rule));
+            apply_ok(&mut catalog, Change::AddRule(rule));
         }
         catalog
     }
 
     #[test]
-    fn a_catalog_reads_back_from_its_file() {
-        let kept = Kept::of(&filled());
-        let text = serde_json::to_vec(&kept).expect("JSON");
-        assert_eq!(serde_json::from_slice::<Kept>(&text).expect("reads"), kept);
+    fn catalog_round_trips_through_json() {
+        let saved = CatalogBackup::from_catalog(&populated_catalog());
+        let text = serde_json::to_vec(&saved).expect("JSON");
+        assert_eq!(serde_json::from_slice::<CatalogBackup>(&text).expect("valid JSON"), saved);
     }
 
     #[test]
-    fn what_is_restored_needs_no_other_version_and_is_taken_by_a_new_cluster() {
-        let old = filled();
-        let kept = Kept::of(&old);
+    fn new_cluster_restores_only_the_active_version() {
+        let old = populated_catalog();
+        let saved = CatalogBackup::from_catalog(&old);
         let mut new = Catalog::default();
-        let founding = Founding { cluster: 2, log_key: [0; 32], shards: 5, replication: 1, initial_nodes: 1 };
-        done(&mut new, Change::Found(founding));
+        let config = BootstrapConfig { cluster: 2, log_key: [0; 32], shards: 5, replication: 1, initial_nodes: 1 };
+        apply_ok(&mut new, Change::Bootstrap(config));
         let backup = RequestId(5);
-        done(&mut new, Change::BeginRestore { backup });
-        for part in kept.parts() {
-            done(&mut new, Change::RestorePart { backup, part });
+        apply_ok(&mut new, Change::BeginRestore { backup });
+        for part in saved.restore_parts() {
+            apply_ok(&mut new, Change::RestorePart { backup, part });
         }
-        let restored = Restored {
+        let restored = RestoreRecord {
             backup,
             cluster: 1,
             revision: old.revision,
-            next: kept.next,
+            next: saved.next,
             at_ms: 7,
             unconfirmed: false,
             details: None,
         };
-        done(&mut new, Change::FinishRestore(restored));
+        apply_ok(&mut new, Change::FinishRestore(restored));
         assert_eq!((&new.tenants, &new.rules), (&old.tenants, &old.rules));
-        let (was, is) = (&old.registries[&RegistryId(1)], &new.registries[&RegistryId(1)]);
-        assert_eq!(is.active_version(), was.active_version());
-        assert_eq!((&is.settings, &is.sync.history), (&was.settings, &was.sync.history));
-        assert_eq!((is.versions.len(), is.sync.claim.is_none()), (1, true));
+        let (before, after) = (&old.registries[&RegistryId(1)], &new.registries[&RegistryId(1)]);
+        assert_eq!(after.active_version(), before.active_version());
+        assert_eq!((&after.settings, &after.sync.history), (&before.settings, &before.sync.history));
+        assert_eq!((after.versions.len(), after.sync.claim.is_none()), (1, true));
     }
 }

@@ -1,49 +1,56 @@
-//! Which backup a restore starts from when none is named. Pure.
+//! Chooses the backup to restore when the request does not name one. Does no I/O.
 
 use std::collections::BTreeSet;
 
 use dnc_core::catalog::Catalog;
 use dnc_diagnostic::reason;
 
-use super::change_log::Target;
+use super::change_log::RestoreTarget;
 use super::{Error, Manifest};
 
-/// The newest backup that suits the target, of the named cluster or of the only one that can be meant. `backups` are newest first.
-pub fn backup(backups: Vec<Manifest>, catalog: &Catalog, cluster_id: &str, target: Target) -> Result<Manifest, Error> {
-    let cluster_id = if cluster_id.is_empty() { cluster(&backups, catalog)? } else { cluster_id.to_owned() };
+/// Returns the newest backup of `cluster_id` from which `target` can be restored. If `cluster_id` is empty, the cluster
+/// is inferred and must be unambiguous. `backups` must be sorted newest first.
+pub fn backup(
+    backups: Vec<Manifest>,
+    catalog: &Catalog,
+    cluster_id: &str,
+    target: RestoreTarget,
+) -> Result<Manifest, Error> {
+    let cluster_id = if cluster_id.is_empty() { infer_cluster(&backups, catalog)? } else { cluster_id.to_owned() };
     let mut backups: Vec<Manifest> = backups.into_iter().filter(|backup| backup.cluster_id == cluster_id).collect();
-    let oldest =
-        backups.last().ok_or_else(|| no_choice(format!("this location has no backup of cluster {cluster_id}")))?;
-    let newest = backups.iter().position(|backup| suits(backup, target)).ok_or_else(|| too_early(oldest))?;
+    let oldest = backups
+        .last()
+        .ok_or_else(|| no_suitable_backup(format!("this location has no backup of cluster {cluster_id}")))?;
+    let newest = backups.iter().position(|backup| supports_target(backup, target)).ok_or_else(|| too_early(oldest))?;
     Ok(backups.swap_remove(newest))
 }
 
-/// Fails unless a named backup suits the request.
-pub fn check(backup: &Manifest, cluster_id: &str, target: Target) -> Result<(), Error> {
+/// Fails unless `backup` belongs to `cluster_id` (if given) and `target` can be restored from it.
+pub fn check(backup: &Manifest, cluster_id: &str, target: RestoreTarget) -> Result<(), Error> {
     if !cluster_id.is_empty() && backup.cluster_id != cluster_id {
-        return Err(no_choice(format!("backup {} is of cluster {}", backup.name, backup.cluster_id)));
+        return Err(no_suitable_backup(format!("backup {} is of cluster {}", backup.name, backup.cluster_id)));
     }
-    if suits(backup, target) { Ok(()) } else { Err(too_early(backup)) }
+    if supports_target(backup, target) { Ok(()) } else { Err(too_early(backup)) }
 }
 
-/// A backup may contain changes up to its end.
-fn suits(backup: &Manifest, target: Target) -> bool {
-    !matches!(target, Target::Until(until_ms) if until_ms < backup.completed_ms())
+/// A backup may contain changes up to its completion time, so it cannot restore an earlier point.
+fn supports_target(backup: &Manifest, target: RestoreTarget) -> bool {
+    !matches!(target, RestoreTarget::Until(until_ms) if until_ms < backup.completed_ms())
 }
 
-fn cluster(backups: &[Manifest], catalog: &Catalog) -> Result<String, Error> {
+fn infer_cluster(backups: &[Manifest], catalog: &Catalog) -> Result<String, Error> {
     let id = |id: &u128| format!("{id:032x}");
-    let own = catalog.founding.as_ref().map(|founding| id(&founding.cluster));
-    let others = || backups.iter().filter(|backup| Some(&backup.cluster_id) != own.as_ref());
-    let found: BTreeSet<&String> = others().map(|backup| &backup.cluster_id).collect();
+    let own_id = catalog.bootstrap.as_ref().map(|config| id(&config.cluster));
+    let others = || backups.iter().filter(|backup| Some(&backup.cluster_id) != own_id.as_ref());
+    let candidates: BTreeSet<&String> = others().map(|backup| &backup.cluster_id).collect();
     let mut expected: Vec<String> = catalog.predecessors.awaited.keys().map(id).collect();
     expected.extend(catalog.restored.as_ref().map(|restored| id(&restored.cluster)));
     // A setting may still name a cluster that was itself replaced.
-    let is_meant = |id: &&&String| match expected.is_empty() {
-        true => found.len() == 1,
+    let is_match = |id: &&&String| match expected.is_empty() {
+        true => candidates.len() == 1,
         false => expected.contains(id) && others().all(|backup| !backup.replaced.contains(id)),
     };
-    if let [only] = found.iter().filter(is_meant).collect::<Vec<_>>()[..] {
+    if let [only] = candidates.iter().filter(is_match).collect::<Vec<_>>()[..] {
         return Ok((*only).clone());
     }
     let describe = |id: &&String| {
@@ -51,39 +58,39 @@ fn cluster(backups: &[Manifest], catalog: &Catalog) -> Result<String, Error> {
         let later = successor(backups, id).map(|later| format!("; replaced by {later}, which has later changes"));
         format!("{id} (newest backup: {newest}{})", later.unwrap_or_default())
     };
-    Err(Error::NoChoice(match found.iter().map(describe).collect::<Vec<_>>().join(", ") {
+    Err(Error::NoSuitableBackup(match candidates.iter().map(describe).collect::<Vec<_>>().join(", ") {
         none if none.is_empty() => {
             reason!("no_suitable_backup").message("this location has no complete backup of another cluster")
         }
-        all => reason!("backup_cluster_ambiguous", cluster_ids = Vec::from_iter(&found))
+        all => reason!("backup_cluster_ambiguous", cluster_ids = Vec::from_iter(&candidates))
             .message(format!("choose the cluster to restore; this location has backups of {all}")),
     }))
 }
 
-/// The newest cluster that was restored from this one, or started in its place.
+/// Returns the newest cluster that replaced `cluster_id`, by a restore or by starting fresh.
 pub fn successor<'a>(backups: &'a [Manifest], cluster_id: &String) -> Option<&'a str> {
     backups.iter().find(|backup| backup.replaced.contains(cluster_id)).map(|backup| backup.cluster_id.as_str())
 }
 
 fn too_early(backup: &Manifest) -> Error {
-    no_choice(format!(
+    no_suitable_backup(format!(
         "the earliest time that can be restored is {}, when backup {} finished",
         backup.completed_at, backup.name
     ))
 }
 
-fn no_choice(why: String) -> Error {
-    Error::NoChoice(reason!("no_suitable_backup").message(why))
+fn no_suitable_backup(message: String) -> Error {
+    Error::NoSuitableBackup(reason!("no_suitable_backup").message(message))
 }
 
 #[cfg(test)]
 mod tests {
-    use dnc_core::catalog::Clue;
+    use dnc_core::catalog::PredecessorClue;
 
-    use super::super::manifest::{millis, tests::manifest};
+    use super::super::manifest::{parse_time_ms, tests::manifest};
     use super::*;
 
-    fn of(cluster: u128, day: u8, replaced: &[u128]) -> Manifest {
+    fn test_backup(cluster: u128, day: u8, replaced: &[u128]) -> Manifest {
         Manifest {
             name: format!("{cluster}-{day}"),
             cluster_id: format!("{cluster:032x}"),
@@ -93,29 +100,37 @@ mod tests {
         }
     }
 
-    fn chosen(backups: &[Manifest], awaited: &[u128], target: Target) -> Result<String, String> {
+    fn chosen_name(backups: &[Manifest], awaited: &[u128], target: RestoreTarget) -> Result<String, String> {
         let mut catalog = Catalog::default();
-        catalog.predecessors.awaited.extend(awaited.iter().map(|id| (*id, Clue::Archive)));
-        backup(backups.to_vec(), &catalog, "", target).map(|backup| backup.name).map_err(|why| why.to_string())
+        catalog.predecessors.awaited.extend(awaited.iter().map(|id| (*id, PredecessorClue::Archive)));
+        backup(backups.to_vec(), &catalog, "", target).map(|backup| backup.name).map_err(|error| error.to_string())
     }
 
     #[test]
     fn a_point_in_time_starts_from_the_newest_backup_that_had_finished() {
-        let backups = [of(1, 3, &[]), of(1, 2, &[])];
-        let until = |time| Target::Until(millis(time).expect("a time"));
-        assert_eq!(chosen(&backups, &[], Target::Latest), Ok("1-3".into()));
-        assert_eq!(chosen(&backups, &[], until("2026-12-03T01:59:59Z")), Ok("1-2".into()));
-        assert!(chosen(&backups, &[], until("2026-12-01T00:00:00Z")).is_err_and(|why| why.contains("2026-12-02T02")));
+        let backups = [test_backup(1, 3, &[]), test_backup(1, 2, &[])];
+        let until = |time| RestoreTarget::Until(parse_time_ms(time).expect("a time"));
+        assert_eq!(chosen_name(&backups, &[], RestoreTarget::Latest), Ok("1-3".into()));
+        assert_eq!(chosen_name(&backups, &[], until("2026-12-03T01:59:59Z")), Ok("1-2".into()));
+        assert!(
+            chosen_name(&backups, &[], until("2026-12-01T00:00:00Z"))
+                .is_err_and(|error| error.contains("2026-12-02T02"))
+        );
     }
 
     #[test]
-    fn among_several_clusters_only_the_awaited_one_is_chosen_and_never_one_that_was_replaced() {
-        let shared = [of(2, 3, &[]), of(1, 2, &[])];
-        assert_eq!(chosen(&shared, &[1], Target::Latest), Ok("1-2".into()));
-        assert!(chosen(&shared, &[], Target::Latest).is_err_and(|why| why.contains("choose the cluster")));
-        assert!(chosen(&shared[..1], &[1], Target::Latest).is_err());
-        let replaced = [of(2, 3, &[1]), of(1, 2, &[])];
-        assert!(chosen(&replaced, &[1], Target::Latest).is_err_and(|why| why.contains("02, which has later changes")));
-        assert_eq!(chosen(&replaced, &[1, 2], Target::Latest), Ok("2-3".into()));
+    fn chooses_the_awaited_cluster_unless_it_was_replaced() {
+        let shared = [test_backup(2, 3, &[]), test_backup(1, 2, &[])];
+        assert_eq!(chosen_name(&shared, &[1], RestoreTarget::Latest), Ok("1-2".into()));
+        assert!(
+            chosen_name(&shared, &[], RestoreTarget::Latest).is_err_and(|error| error.contains("choose the cluster"))
+        );
+        assert!(chosen_name(&shared[..1], &[1], RestoreTarget::Latest).is_err());
+        let replaced = [test_backup(2, 3, &[1]), test_backup(1, 2, &[])];
+        assert!(
+            chosen_name(&replaced, &[1], RestoreTarget::Latest)
+                .is_err_and(|error| error.contains("02, which has later changes"))
+        );
+        assert_eq!(chosen_name(&replaced, &[1, 2], RestoreTarget::Latest), Ok("2-3".into()));
     }
 }

@@ -1,19 +1,22 @@
-//! Making a backup while the cluster serves.
+//! Creates a full backup while the cluster keeps serving requests.
 //!
-//! What is acknowledged before it begins is in it. The catalog is read through the meta group's log, and fixes which
-//! versions belong to the backup: their blocks never change. A shard's leader answers each page after it has made sure
-//! that it leads, so a page shows every entry acknowledged before the question; one that is removed while pages are
-//! read leaves the table of those that stand for that of the removed, which is read after it.
+//! The backup contains every write that was acknowledged before it started:
+//!
+//! - The catalog is read through the meta group's Raft log. It determines which list versions are backed up, and their
+//!   blocks are immutable.
+//! - A shard's leader confirms its leadership before it returns each page, so a page reflects every entry acknowledged
+//!   before the query.
+//! - An opt-out that is removed during the scan moves from the active table to the removed table, which is read later.
 
 use std::sync::Arc;
 
 use dnc_clock as clock;
-use dnc_cluster::{SharedCluster, can_answer, decide};
+use dnc_cluster::{SharedCluster, can_serve, commit};
 use dnc_core::block::BlockId;
 use dnc_core::catalog::{Catalog, Change};
-use dnc_core::command::Seal;
+use dnc_core::command::SealSummary;
 use dnc_core::ids::{RequestId, ShardId, VersionId};
-use dnc_core::query::{ShardAnswer, ShardQuery};
+use dnc_core::query::{QueryResponse, ShardQuery};
 use dnc_core::record::Table;
 use dnc_core::registry::{Content, Registry};
 use dnc_core::release::TENANT_ISOLATION;
@@ -22,108 +25,124 @@ use jiff::Timestamp;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::catalog::{CATALOG, Kept};
+use super::catalog::{CATALOG_FILE, CatalogBackup};
 use super::error::Error;
-use super::lines::Names;
-use super::manifest::{FORMAT, File, Holds, MANIFEST, Manifest, SEALED, table_file};
+use super::lines::NameMap;
+use super::manifest::{
+    BackupFile, BackupFileKind, ENCRYPTED_FORMAT, MANIFEST_FILE, Manifest, PLAINTEXT_FORMAT, table_file,
+};
 use super::progress::Progress;
-use super::store::{Sink, Store};
-use super::{ASK, blocks, change_log};
+use super::store::{BackupStore, FileSink};
+use super::{SHARD_TIMEOUT, blocks, change_log};
 
-/// A backup being made.
-struct Making<'a> {
+/// Writes the files of one backup and collects their manifest entries.
+struct BackupWriter<'a> {
     cluster: &'a SharedCluster,
-    store: &'a Store,
+    store: &'a BackupStore,
     progress: &'a Progress,
     name: String,
     shards: u32,
-    files: Vec<File>,
+    files: Vec<BackupFile>,
 }
 
-/// The name of a backup that begins now: the time, and chance.
-pub fn name(now: Timestamp) -> String {
-    let chance = Uuid::new_v4().as_u128() & 0xffff_ffff;
-    format!("{}-{chance:08x}", now.strftime("%Y%m%dT%H%M%SZ"))
+/// Generates a backup name from the start time and a random suffix.
+pub fn generate_name(now: Timestamp) -> String {
+    let suffix = Uuid::new_v4().as_u128() & 0xffff_ffff;
+    format!("{}-{suffix:08x}", now.strftime("%Y%m%dT%H%M%SZ"))
 }
 
-/// Makes a backup of this name.
-pub async fn run(cluster: &SharedCluster, store: &Store, name: &str, progress: &Progress) -> Result<Manifest, Error> {
-    let began = clock::timestamp();
-    let known = fixed(cluster).await?;
-    store.begin(name).await?;
-    // Before the catalog that names the entries' tenants, so that every entry up to these positions is written.
-    let feed_positions = match known.catalog.level >= TENANT_ISOLATION {
+/// Creates the backup `name` and returns its manifest.
+pub async fn run(
+    cluster: &SharedCluster,
+    store: &BackupStore,
+    name: &str,
+    progress: &Progress,
+) -> Result<Manifest, Error> {
+    let started = clock::timestamp();
+    let snapshot = read_catalog(cluster).await?;
+    store.prepare_dir(name).await?;
+    // Read the positions before the catalog. The catalog then has the tenant of every entry up to these positions, so
+    // none is skipped.
+    let feed_positions = match snapshot.catalog.level >= TENANT_ISOLATION {
         true => Some(change_log::feed_ends(cluster).await?),
         false => None,
     };
-    let known = fixed(cluster).await?;
-    let catalog = &known.catalog;
-    let cluster_id = catalog.founding.as_ref().ok_or(Error::NotReady)?.cluster;
+    let snapshot = read_catalog(cluster).await?;
+    let catalog = &snapshot.catalog;
+    let cluster_id = catalog.bootstrap.as_ref().ok_or(Error::NotReady)?.cluster;
     let id = Uuid::now_v7();
     tracing::info!(name, revision = catalog.revision, "backup started");
     let shards = catalog.shard_map.shards();
-    let mut making = Making { cluster, store, progress, name: name.to_owned(), shards, files: Vec::new() };
-    making.catalog(catalog).await?;
-    let names = Names::of(catalog);
+    let mut writer = BackupWriter { cluster, store, progress, name: name.to_owned(), shards, files: Vec::new() };
+    writer.write_catalog(catalog).await?;
+    let names = NameMap::from_catalog(catalog);
     for table in Table::ALL {
-        making.table(table, &names).await?;
+        writer.write_table(table, &names).await?;
     }
     for registry in catalog.registries.values() {
         if let Some((version, content)) = registry.active_version() {
-            making.version(registry, version, content).await?;
+            writer.write_version(registry, version, content).await?;
         }
     }
     let manifest = Manifest {
-        format: if store.sealing().is_empty() { FORMAT } else { SEALED },
-        name: making.name.clone(),
+        format: if store.encryption_key_name().is_empty() { PLAINTEXT_FORMAT } else { ENCRYPTED_FORMAT },
+        name: writer.name.clone(),
         backup_id: RequestId(id.as_u128()).to_string(),
         cluster_id: format!("{cluster_id:032x}"),
         revision: catalog.revision,
-        began_at: began.to_string(),
+        began_at: started.to_string(),
         completed_at: clock::timestamp().to_string(),
         software: env!("CARGO_PKG_VERSION").into(),
         level: catalog.level,
         shards,
-        encrypted_with: store.sealing(),
+        encrypted_with: store.encryption_key_name(),
         feed_positions,
         replaced: catalog.predecessors.replaced.iter().map(|id| format!("{id:032x}")).collect(),
-        files: std::mem::take(&mut making.files),
+        files: std::mem::take(&mut writer.files),
         sha256: String::new(),
     };
-    making.manifest(&manifest).await?;
+    writer.write_manifest(&manifest).await?;
     Ok(manifest)
 }
 
-/// The catalog with everything that was acknowledged before: a read goes through the meta group's log as a change does.
-async fn fixed(cluster: &SharedCluster) -> Result<Arc<CatalogSnapshot>, Error> {
-    if !can_answer(&cluster.known().catalog) {
+/// Returns a catalog that includes every acknowledged change, by sending a read through the meta group's Raft log.
+async fn read_catalog(cluster: &SharedCluster) -> Result<Arc<CatalogSnapshot>, Error> {
+    if !can_serve(&cluster.snapshot().catalog) {
         return Err(Error::NotReady);
     }
-    let (_, known) = decide::propose(cluster, &Change::Read, decide::deadline()).await?;
-    if known.catalog.restoring.is_some() {
+    let (_, snapshot) = commit::propose(cluster, &Change::Read, commit::deadline()).await?;
+    if snapshot.catalog.restoring.is_some() {
         return Err(Error::Restoring);
     }
-    if known.catalog.awaits_restore() {
+    if snapshot.catalog.awaits_restore() {
         return Err(Error::AwaitingRestore);
     }
-    Ok(known)
+    Ok(snapshot)
 }
 
-// === impl Making ===
+// === impl BackupWriter ===
 
-impl Making<'_> {
-    async fn catalog(&mut self, catalog: &Catalog) -> Result<(), Error> {
-        let text = serde_json::to_vec(&Kept::of(catalog)).expect("a catalog is JSON");
-        self.progress.step("writing", CATALOG);
-        let mut sink = self.store.create(&self.name, CATALOG).await?;
+impl BackupWriter<'_> {
+    async fn write_catalog(&mut self, catalog: &Catalog) -> Result<(), Error> {
+        let text =
+            serde_json::to_vec(&CatalogBackup::from_catalog(catalog)).expect("the catalog should serialize to JSON");
+        self.progress.step("writing", CATALOG_FILE);
+        let mut sink = self.store.create(&self.name, CATALOG_FILE).await?;
         sink.write(&text, self.progress).await?;
         let (bytes, sha256) = sink.finish(self.progress).await?;
-        self.files.push(File { name: CATALOG.into(), holds: Holds::Catalog, bytes, sha256, entries: 1, numbers: 0 });
+        self.files.push(BackupFile {
+            name: CATALOG_FILE.into(),
+            holds: BackupFileKind::Catalog,
+            bytes,
+            sha256,
+            entries: 1,
+            numbers: 0,
+        });
         Ok(())
     }
 
-    /// All shards' entries of a table.
-    async fn table(&mut self, table: Table, names: &Names) -> Result<(), Error> {
+    /// Writes the entries of `table` from all shards to one file.
+    async fn write_table(&mut self, table: Table, names: &NameMap) -> Result<(), Error> {
         let file = table_file(table);
         self.progress.step("writing", file);
         let mut sink = self.store.create(&self.name, file).await?;
@@ -131,13 +150,15 @@ impl Making<'_> {
         for shard in (0..self.shards).map(ShardId) {
             let mut after = None;
             loop {
-                let answer =
-                    self.cluster.query(shard, &ShardQuery::Table { table, after }, Instant::now() + ASK).await?;
-                let ShardAnswer::Table { records, next } = answer else {
+                let response = self
+                    .cluster
+                    .query(shard, &ShardQuery::Table { table, after }, Instant::now() + SHARD_TIMEOUT)
+                    .await?;
+                let QueryResponse::Table { records, next } = response else {
                     return Err(Error::Unexpected);
                 };
                 let before = entries;
-                for line in records.into_iter().filter_map(|record| names.line(record)) {
+                for line in records.into_iter().filter_map(|record| names.encode_line(record)) {
                     sink.write(&line, self.progress).await?;
                     entries += 1;
                 }
@@ -149,49 +170,50 @@ impl Making<'_> {
             }
         }
         let (bytes, sha256) = sink.finish(self.progress).await?;
-        let holds = Holds::Table(table);
-        self.files.push(File { name: file.into(), holds, bytes, sha256, entries, numbers: 0 });
+        let kind = BackupFileKind::Table(table);
+        self.files.push(BackupFile { name: file.into(), holds: kind, bytes, sha256, entries, numbers: 0 });
         Ok(())
     }
 
-    /// All shards' blocks of a version.
-    async fn version(&mut self, registry: &Registry, version: VersionId, content: &Content) -> Result<(), Error> {
+    /// Writes the blocks of a list version from all shards to one file.
+    async fn write_version(&mut self, registry: &Registry, version: VersionId, content: &Content) -> Result<(), Error> {
         let file = format!("registry-{}-{version}.blocks", registry.name);
         self.progress.step("writing", &file);
         let mut sink = self.store.create(&self.name, &file).await?;
         let entries = copy_version(self.cluster, (registry, version, content), &mut sink, self.progress).await?;
         let (bytes, sha256) = sink.finish(self.progress).await?;
-        let holds = Holds::Version { registry: registry.id, version };
-        self.files.push(File { name: file, holds, bytes, sha256, entries, numbers: content.numbers });
+        let kind = BackupFileKind::Version { registry: registry.id, version };
+        self.files.push(BackupFile { name: file, holds: kind, bytes, sha256, entries, numbers: content.numbers });
         Ok(())
     }
 
-    /// From here on it is a backup.
-    async fn manifest(&self, manifest: &Manifest) -> Result<(), Error> {
-        self.store.settle(&self.name).await?;
-        self.progress.step("writing", MANIFEST);
-        let mut sink = self.store.create(&self.name, MANIFEST).await?;
+    /// Syncs the data files and then writes the manifest, which completes the backup.
+    async fn write_manifest(&self, manifest: &Manifest) -> Result<(), Error> {
+        self.store.sync_dir(&self.name).await?;
+        self.progress.step("writing", MANIFEST_FILE);
+        let mut sink = self.store.create(&self.name, MANIFEST_FILE).await?;
         sink.write(&manifest.clone().encode(), self.progress).await?;
         sink.finish(self.progress).await?;
-        self.store.settle(&self.name).await
+        self.store.sync_dir(&self.name).await
     }
 }
 
-/// Writes all shards' blocks of a version, and verifies them. Returns their count.
+/// Copies a list version from all shards to `sink` and verifies its checksum. Returns the number of blocks.
 pub async fn copy_version(
     cluster: &SharedCluster,
     (registry, version, content): (&Registry, VersionId, &Content),
-    sink: &mut Sink,
+    sink: &mut FileSink,
     progress: &Progress,
 ) -> Result<u64, Error> {
-    let mut sum = Seal { checksum: 0, numbers: 0 };
+    let mut sum = SealSummary { checksum: 0, numbers: 0 };
     let mut entries = 0;
-    for shard in (0..cluster.known().catalog.shard_map.shards()).map(ShardId) {
+    for shard in (0..cluster.snapshot().catalog.shard_map.shards()).map(ShardId) {
         let mut from = Some(BlockId(0));
         while let Some(first) = from {
             let query = ShardQuery::Blocks { registry: registry.id, version, from: first };
-            let answer = cluster.query(shard, &query, Instant::now() + ASK).await;
-            let ShardAnswer::Blocks { blocks, next } = answer.map_err(|why| gone(cluster, registry, version, why))?
+            let response = cluster.query(shard, &query, Instant::now() + SHARD_TIMEOUT).await;
+            let QueryResponse::Blocks { blocks, next } =
+                response.map_err(|error| classify_error(cluster, registry, version, error))?
             else {
                 return Err(Error::Unexpected);
             };
@@ -199,7 +221,7 @@ pub async fn copy_version(
             for (id, block) in &blocks {
                 sum.checksum = sum.checksum.wrapping_add(block.checksum(*id));
                 sum.numbers += block.len() as u64;
-                blocks::put(*id, block, &mut bytes);
+                blocks::encode(*id, block, &mut bytes);
             }
             sink.write(&bytes, progress).await?;
             entries += blocks.len() as u64;
@@ -207,18 +229,23 @@ pub async fn copy_version(
             from = next.filter(|next| *next > first);
         }
     }
-    if sum != (Seal { checksum: content.checksum, numbers: content.numbers }) {
-        return Err(Error::OtherVersion(registry.name.clone()));
+    if sum != (SealSummary { checksum: content.checksum, numbers: content.numbers }) {
+        return Err(Error::ChecksumMismatch(registry.name.clone()));
     }
     Ok(entries)
 }
 
-/// Why a shard does not show a version.
-fn gone(cluster: &SharedCluster, registry: &Registry, version: VersionId, why: dnc_cluster::QueryError) -> Error {
-    let known = cluster.known();
-    let now = known.catalog.registries.get(&registry.id).and_then(|registry| registry.versions.get(&version));
-    match now.and_then(|version| version.content()) {
-        Some(_) => Error::Unanswered(why),
-        None => Error::VersionGone(registry.name.clone()),
+/// Classifies a failed block query: either the version was discarded, or the shard is unavailable.
+fn classify_error(
+    cluster: &SharedCluster,
+    registry: &Registry,
+    version: VersionId,
+    error: dnc_cluster::QueryError,
+) -> Error {
+    let snapshot = cluster.snapshot();
+    let current = snapshot.catalog.registries.get(&registry.id).and_then(|registry| registry.versions.get(&version));
+    match current.and_then(|version| version.content()) {
+        Some(_) => Error::Query(error),
+        None => Error::VersionDiscarded(registry.name.clone()),
     }
 }

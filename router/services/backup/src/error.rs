@@ -1,146 +1,147 @@
-//! Why a backup was not made, or not restored.
+//! The error type of backup operations.
 
-use dnc_cluster::decide::ChangeError;
+use dnc_cluster::commit::ChangeError;
 use dnc_cluster::{QueryError, WriteError};
-use dnc_core::command::ShardRefusal;
-use dnc_core::failure::{Failure, Invalid, Kind};
+use dnc_core::command::ShardRejection;
+use dnc_core::failure::{Failure, FailureKind, InvalidField};
 use dnc_core::ids::ShardId;
 use dnc_core::release::{LEVEL, VERSION};
 use dnc_diagnostic::{Diagnose, Diagnostic, Reason, reason};
-use dnc_keyring::BadKeyFile;
+use dnc_keyring::KeyFileError;
 use dnc_lists::import;
 use dnc_remote::SourceError;
 
-/// Why a backup was not made, verified or restored.
+/// A failure to create, verify or restore a backup.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The location needs an admin's key.
+    /// The location is not in the router's settings, so it requires an admin key.
     #[error("only an admin key may use a backup location that is not under the router's backup.place or sync.places")]
     UnconfiguredLocation,
     /// The backup has settings that the cluster's feature level does not support.
     #[error("the backup needs feature level {0}; finish the upgrade (`dnc cluster upgrade`), and restore again")]
     NeedsLevel(u32),
-    /// A field is wrong.
+    /// A request field is invalid.
     #[error(transparent)]
-    Invalid(#[from] Invalid),
-    /// The place of backups cannot be opened.
+    Invalid(#[from] InvalidField),
+    /// The backup location cannot be opened.
     #[error("failed to open the backup location: {0}")]
-    Place(#[from] SourceError),
-    /// The place of backups does not do what it is asked.
-    #[error("failed to {doing} {file}: {why}")]
+    Location(#[from] SourceError),
+    /// An I/O operation on the backup location failed.
+    #[error("failed to {action} {file}: {reason}")]
     Store {
-        /// What was being done.
-        doing: &'static str,
-        /// To which file.
+        /// The operation as a verb, such as `read`.
+        action: &'static str,
+        /// The affected file or directory.
         file: String,
-        /// What is wrong.
-        why: String,
+        /// The underlying error message.
+        reason: String,
     },
     /// No such backup.
     #[error("backup {0} was not found in this location")]
-    Unknown(String),
-    /// It has no manifest.
+    NotFound(String),
+    /// The backup has no manifest.
     #[error("backup {0} is incomplete: it has no manifest, because it is still being created or was interrupted")]
     Incomplete(String),
-    /// A backup of another release.
+    /// This release cannot read the backup's format version.
     #[error("the backup has format {0}, which this release cannot read")]
     Format(u32),
-    /// A backup of a cluster that had gone on without this release.
+    /// The backup's feature level is higher than this release supports.
     #[error(
         "the backup was created by dnc {software} at feature level {level}, but dnc {VERSION} supports only level \
          {LEVEL}: restore it with dnc {software} or later; nothing was changed"
     )]
-    Newer {
-        /// The release that made it.
+    TooNew {
+        /// The release that created the backup.
         software: String,
-        /// The feature level of its cluster.
+        /// The feature level of the source cluster.
         level: u32,
     },
-    /// It is encrypted with a key that is not here.
+    /// The router does not have the backup's encryption key.
     #[error(
         "the backup is encrypted with key {0}, which this router does not have: add it to the file set in \
          backup.key_file"
     )]
-    NoKey(String),
-    /// The router's own keys cannot be read.
+    MissingKey(String),
+    /// The router's backup key file cannot be loaded.
     #[error("backup.key_file: {0}")]
-    Keys(#[from] BadKeyFile),
-    /// A file is not what was written.
-    #[error("backup file {file} is corrupt: {why}; no further changes were made")]
-    Damaged {
-        /// The file.
+    KeyFile(#[from] KeyFileError),
+    /// A backup file is missing or fails validation.
+    #[error("backup file {file} is corrupt: {reason}; no further changes were made")]
+    Corrupt {
+        /// The file name.
         file: String,
-        /// What is wrong with it.
-        why: String,
+        /// The check that failed.
+        reason: String,
     },
-    /// The backup is intact, but cannot be continued to the present.
+    /// The full backup is intact, but the change log after it is corrupt.
     #[error(
         "the backup is intact, but file {file} of its change log is corrupt, so a restore is complete only through \
          {complete_through}; create a new full backup: dnc backup create"
     )]
-    ChangeLogDamaged {
+    ChangeLogCorrupt {
         /// The first corrupt file.
         file: String,
-        /// The time.
+        /// The time through which a restore would be complete, in RFC 3339 format.
         complete_through: String,
     },
-    /// Something else is under way.
+    /// Another backup operation is running on this router.
     #[error("this router is already creating, verifying or restoring a backup; retry when that has finished")]
     Busy,
-    /// The catalog is not here yet.
+    /// The router has no usable catalog yet.
     #[error("this router has no cluster metadata yet, or the shards are not placed; retry later")]
     NotReady,
-    /// There is nothing to make a backup of.
+    /// The cluster cannot be backed up while a restore is in progress.
     #[error("the cluster is being restored from a backup, and its data is incomplete until the restore finishes")]
     Restoring,
-    /// Its backup would hide the predecessor's, and there is nothing to confirm.
+    /// The cluster replaces a lost one and has not been restored. Backing it up would hide the lost cluster's backups,
+    /// and there is no restore to confirm.
     #[error("this cluster replaces another one and is not restored yet: restore it, or start fresh")]
     AwaitingRestore,
-    /// No single backup fits the request.
+    /// No backup matches the request, or the source cluster is ambiguous.
     #[error("{0}")]
-    NoChoice(Diagnostic),
-    /// Otherwise, write access to a backup would grant admin access.
+    NoSuitableBackup(Diagnostic),
+    /// Restoring API keys requires an admin. Otherwise, write access to a backup would grant admin access.
     #[error("only an admin key may restore API keys")]
     KeysNeedAdmin,
-    /// Something is there already.
+    /// The cluster to restore into already has data.
     #[error("the cluster is not empty: {0}; restore the backup into a new cluster")]
     NotEmpty(String),
-    /// A shard did not answer.
+    /// A shard query failed.
     #[error("{0}")]
-    Unanswered(#[from] QueryError),
-    /// A shard did not take what it was given.
+    Query(#[from] QueryError),
+    /// A shard write failed.
     #[error("{0}; it is safe to retry the restore")]
-    NotWritten(#[from] WriteError),
-    /// A shard refused what it was given.
-    #[error("shard {shard} rejected part of the backup: {why}")]
-    Refused {
-        /// Which shard.
+    Write(#[from] WriteError),
+    /// A shard rejected restored data.
+    #[error("shard {shard} rejected part of the backup: {reason}")]
+    Rejected {
+        /// The rejecting shard.
         shard: ShardId,
-        /// Why.
-        why: ShardRefusal,
+        /// The shard's reason.
+        reason: ShardRejection,
     },
-    /// The catalog was not changed.
+    /// A catalog change failed.
     #[error(transparent)]
     Change(#[from] ChangeError),
-    /// The replicas do not have what was sealed.
+    /// The replicas have not loaded a restored list version with the expected checksum.
     #[error(transparent)]
-    NotReadyYet(#[from] import::Error),
-    /// A version was replaced twice while it was read.
+    ReplicasNotReady(#[from] import::Error),
+    /// A list version was superseded twice, and so discarded, while it was being read.
     #[error("the version of {0} that was active when the backup started is no longer retained; start the backup again")]
-    VersionGone(String),
-    /// What the shards hold of a version is not what was sealed.
+    VersionDiscarded(String),
+    /// The shards' data for a list version does not match the checksum in the catalog.
     #[error("the stored data of the active version of {0} does not match its checksum")]
-    OtherVersion(String),
-    /// The caller left.
+    ChecksumMismatch(String),
+    /// The client disconnected.
     #[error("the client disconnected")]
-    CallerLeft,
-    /// The router stops.
+    ClientDisconnected,
+    /// The router is shutting down.
     #[error("the router is shutting down")]
-    Stopping,
-    /// The time is up.
+    ShuttingDown,
+    /// The operation exceeded its time limit.
     #[error("the operation timed out after 24 hours")]
-    TooSlow,
-    /// A shard or the meta group answered what it should not have.
+    TimedOut,
+    /// A shard or the meta group returned an unexpected response.
     #[error("the cluster returned an unexpected response")]
     Unexpected,
 }
@@ -148,48 +149,48 @@ pub enum Error {
 // === impl Error ===
 
 impl Error {
-    /// A file of a backup that is not what was written.
-    pub fn damaged(file: &str, why: impl Into<String>) -> Self {
-        Error::Damaged { file: file.into(), why: why.into() }
+    /// Creates an [`Error::Corrupt`] for `file`.
+    pub fn corrupt(file: &str, reason: impl Into<String>) -> Self {
+        Error::Corrupt { file: file.into(), reason: reason.into() }
     }
 }
 
 impl Failure for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FailureKind {
         match self {
-            Error::UnconfiguredLocation | Error::KeysNeedAdmin => Kind::Forbidden,
-            Error::NeedsLevel(_) => Kind::Precondition,
-            Error::Invalid(_) | Error::Place(_) => Kind::Invalid,
-            Error::Unknown(_) => Kind::NotFound,
+            Error::UnconfiguredLocation | Error::KeysNeedAdmin => FailureKind::Forbidden,
+            Error::NeedsLevel(_) => FailureKind::Precondition,
+            Error::Invalid(_) | Error::Location(_) => FailureKind::Invalid,
+            Error::NotFound(_) => FailureKind::NotFound,
             Error::Incomplete(_)
             | Error::Format(_)
-            | Error::Newer { .. }
-            | Error::NoKey(_)
-            | Error::Keys(_)
-            | Error::Damaged { .. }
-            | Error::ChangeLogDamaged { .. }
+            | Error::TooNew { .. }
+            | Error::MissingKey(_)
+            | Error::KeyFile(_)
+            | Error::Corrupt { .. }
+            | Error::ChangeLogCorrupt { .. }
             | Error::Restoring
             | Error::AwaitingRestore
-            | Error::NoChoice(_)
+            | Error::NoSuitableBackup(_)
             | Error::NotEmpty(_)
-            | Error::Refused { .. }
-            | Error::Store { .. } => Kind::Precondition,
-            Error::VersionGone(_) => Kind::Aborted,
-            Error::Busy => Kind::Exhausted,
+            | Error::Rejected { .. }
+            | Error::Store { .. } => FailureKind::Precondition,
+            Error::VersionDiscarded(_) => FailureKind::Aborted,
+            Error::Busy => FailureKind::Exhausted,
             Error::NotReady
-            | Error::Unanswered(_)
-            | Error::NotWritten(_)
-            | Error::CallerLeft
-            | Error::Stopping
-            | Error::TooSlow => Kind::Unavailable,
-            Error::Change(why) => why.kind(),
-            Error::NotReadyYet(why) => why.kind(),
-            Error::OtherVersion(_) | Error::Unexpected => Kind::Internal,
+            | Error::Query(_)
+            | Error::Write(_)
+            | Error::ClientDisconnected
+            | Error::ShuttingDown
+            | Error::TimedOut => FailureKind::Unavailable,
+            Error::Change(error) => error.kind(),
+            Error::ReplicasNotReady(error) => error.kind(),
+            Error::ChecksumMismatch(_) | Error::Unexpected => FailureKind::Internal,
         }
     }
 
-    fn invalid(&self) -> Option<&Invalid> {
-        if let Error::Invalid(why) = self { Some(why) } else { None }
+    fn invalid_field(&self) -> Option<&InvalidField> {
+        if let Error::Invalid(error) = self { Some(error) } else { None }
     }
 }
 
@@ -198,31 +199,31 @@ impl Diagnose for Error {
         match self {
             Self::UnconfiguredLocation | Self::KeysNeedAdmin => reason!("admin_key_required"),
             Self::NeedsLevel(level) => reason!("upgrade_required", level),
-            Self::Invalid(why) => why.reason(),
-            Self::Place(..) => reason!("backup_location_unreachable"),
+            Self::Invalid(error) => error.reason(),
+            Self::Location(..) => reason!("backup_location_unreachable"),
             Self::Store { file, .. } => reason!("backup_location_unreachable", file),
-            Self::Unknown(backup) => reason!("backup_not_found", backup),
+            Self::NotFound(backup) => reason!("backup_not_found", backup),
             Self::Incomplete(backup) => reason!("backup_incomplete", backup),
-            Self::Format(..) | Self::Newer { .. } => reason!("backup_too_new"),
-            Self::NoKey(key) => reason!("backup_key_missing", key),
-            Self::Keys(..) => reason!("invalid_key_file"),
-            Self::Damaged { file, .. } => reason!("backup_corrupt", file),
-            Self::ChangeLogDamaged { file, complete_through } => reason!("change_log_corrupt", file, complete_through),
+            Self::Format(..) | Self::TooNew { .. } => reason!("backup_too_new"),
+            Self::MissingKey(key) => reason!("backup_key_missing", key),
+            Self::KeyFile(..) => reason!("invalid_key_file"),
+            Self::Corrupt { file, .. } => reason!("backup_corrupt", file),
+            Self::ChangeLogCorrupt { file, complete_through } => reason!("change_log_corrupt", file, complete_through),
             Self::Busy => reason!("too_many_jobs"),
             Self::NotReady => reason!("not_ready"),
             Self::Restoring => reason!("restore_in_progress"),
             Self::AwaitingRestore => reason!("awaiting_restore"),
-            Self::NoChoice(why) => why.reason(),
+            Self::NoSuitableBackup(error) => error.reason(),
             Self::NotEmpty(..) => reason!("cluster_not_empty"),
-            Self::Unanswered(..) | Self::NotWritten(..) => reason!("shard_unavailable"),
-            Self::Refused { why, .. } => why.reason(),
-            Self::Change(why) => why.reason(),
-            Self::NotReadyYet(why) => why.reason(),
-            Self::VersionGone(registry) => reason!("version_discarded", registry),
-            Self::OtherVersion(registry) => reason!("version_not_verified", registry),
-            Self::CallerLeft => reason!("canceled"),
-            Self::Stopping => reason!("shutting_down"),
-            Self::TooSlow => reason!("timed_out"),
+            Self::Query(..) | Self::Write(..) => reason!("shard_unavailable"),
+            Self::Rejected { reason: error, .. } => error.reason(),
+            Self::Change(error) => error.reason(),
+            Self::ReplicasNotReady(error) => error.reason(),
+            Self::VersionDiscarded(registry) => reason!("version_discarded", registry),
+            Self::ChecksumMismatch(registry) => reason!("version_not_verified", registry),
+            Self::ClientDisconnected => reason!("canceled"),
+            Self::ShuttingDown => reason!("shutting_down"),
+            Self::TimedOut => reason!("timed_out"),
             Self::Unexpected => reason!("internal"),
         }
     }

@@ -1,5 +1,5 @@
-//! The manifest: what a backup is and which files belong to it. It is written when all of them are, and it carries a
-//! checksum of itself, so that neither a missing file nor a changed one goes unnoticed.
+//! The manifest, which describes a backup and lists its files. It is written after all other files and includes its own
+//! checksum, so any missing or modified file is detected.
 
 use std::collections::BTreeSet;
 
@@ -14,105 +14,105 @@ use sha2::{Digest, Sha256};
 use super::change_log::FeedPosition;
 use super::error::Error;
 
-/// The manifest's own name.
-pub const MANIFEST: &str = "manifest.json";
-/// The format of the files. It changes with them.
-pub const FORMAT: u32 = 1;
-/// That of encrypted files, which earlier releases cannot read.
-pub const SEALED: u32 = 2;
-/// Longest manifest, bytes.
+/// The name of the manifest file in a backup.
+pub const MANIFEST_FILE: &str = "manifest.json";
+/// The format version of unencrypted backups. It must change whenever the file formats do.
+pub const PLAINTEXT_FORMAT: u32 = 1;
+/// The format version of encrypted backups, which earlier releases cannot read.
+pub const ENCRYPTED_FORMAT: u32 = 2;
+/// The maximum size of a manifest.
 pub const MAX_BYTES: usize = 4 << 20;
 
-/// What a backup is.
+/// A backup's metadata and file list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Manifest {
-    /// How its files are written.
+    /// [`PLAINTEXT_FORMAT`] or [`ENCRYPTED_FORMAT`].
     pub format: u32,
-    /// Its name in its place.
+    /// The backup's directory name in its location.
     pub name: String,
-    /// Names it for good: a UUID.
+    /// A UUID that permanently identifies the backup.
     pub backup_id: String,
-    /// The cluster that it was made of, hexadecimal.
+    /// The source cluster's ID, in hexadecimal.
     pub cluster_id: String,
-    /// The catalog revision there.
+    /// The catalog revision that was backed up.
     pub revision: u64,
-    /// When it began, RFC 3339.
+    /// When the backup started, in RFC 3339 format.
     pub began_at: String,
-    /// When it was complete.
+    /// When the backup finished, in RFC 3339 format.
     pub completed_at: String,
-    /// The release that made it.
+    /// The dnc version that created the backup.
     pub software: String,
-    /// The feature level of that cluster. Left out at level 0, whose members would not know the field.
+    /// The source cluster's feature level. Omitted at level 0, because releases at that level do not know the field.
     #[serde(default, skip_serializing_if = "dnc_proto::json::is_nothing")]
     pub level: u32,
-    /// Shards of that cluster.
+    /// The source cluster's shard count.
     pub shards: u32,
-    /// The name of the key that its files are encrypted with; empty if they are in the clear.
+    /// The name of the encryption key. Empty if the files are not encrypted.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub encrypted_with: String,
     /// Where each shard's feed of changes ended when the backup started. Absent below feature level 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub feed_positions: Option<Vec<FeedPosition>>,
-    /// The IDs of the clusters that this one had replaced.
+    /// The IDs of the clusters that the source cluster had replaced.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replaced: Vec<String>,
-    /// Its files.
-    pub files: Vec<File>,
+    /// Every file of the backup except the manifest.
+    pub files: Vec<BackupFile>,
     /// SHA-256 of this manifest, in JSON without spaces and with this field empty.
     pub sha256: String,
 }
 
-/// A file of a backup.
+/// The manifest's entry for one backup file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct File {
-    /// Its name.
+pub struct BackupFile {
+    /// The file name within the backup's directory.
     pub name: String,
-    /// What it holds.
-    pub holds: Holds,
-    /// Its length.
+    /// The kind of data in the file.
+    pub holds: BackupFileKind,
+    /// The size as stored.
     pub bytes: u64,
-    /// Its SHA-256, hexadecimal.
+    /// The SHA-256 of the stored bytes, in hexadecimal.
     pub sha256: String,
-    /// Entries, or blocks; 1 for the catalog.
+    /// The count of table entries or list blocks. 1 for the catalog.
     pub entries: u64,
-    /// Numbers of a version.
+    /// The count of phone numbers in a list version. 0 for other files.
     pub numbers: u64,
 }
 
-/// What a file holds.
+/// The kind of data in a backup file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Holds {
-    /// Tenants, registries, rules.
+pub enum BackupFileKind {
+    /// Tenants, registries and rules.
     Catalog,
-    /// All shards' entries of a table.
+    /// The entries of one table, from all shards.
     Table(Table),
-    /// The blocks of a version.
+    /// The blocks of a list version.
     Version {
-        /// Of which registry.
+        /// The registry that the list belongs to.
         registry: RegistryId,
-        /// Which version.
+        /// The version that was active.
         version: VersionId,
     },
 }
 
-/// A manifest that cannot be used.
+/// A failure to decode a manifest.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadManifest {
-    /// Not a manifest at all, or not what was written.
+pub enum ManifestError {
+    /// The manifest cannot be parsed or fails validation.
     #[error("{0}")]
-    Damaged(&'static str),
-    /// Of another release.
+    Corrupt(&'static str),
+    /// This release cannot read the format version.
     #[error("unsupported format {0}")]
     Format(u32),
-    /// Of a cluster that had gone on without this release.
+    /// The backup's feature level is higher than this release supports.
     #[error("it was created by dnc {software} at feature level {level}")]
-    Newer {
-        /// Who made it.
+    TooNew {
+        /// The dnc version that created the backup.
         software: String,
-        /// The cluster's level.
+        /// The source cluster's feature level.
         level: u32,
     },
 }
@@ -120,15 +120,15 @@ pub enum BadManifest {
 // === impl Manifest ===
 
 impl Manifest {
-    /// As it is stored.
+    /// Sets the checksum and serializes the manifest as JSON.
     pub fn encode(mut self) -> Vec<u8> {
         self.sha256 = self.checksum();
-        serde_json::to_vec_pretty(&self).expect("texts and numbers are JSON")
+        serde_json::to_vec_pretty(&self).expect("the manifest should serialize to JSON")
     }
 
-    /// Reads what was stored under this name.
-    pub fn decode(name: &str, bytes: &[u8]) -> Result<Manifest, BadManifest> {
-        /// What every release can read, whatever a later one adds.
+    /// Parses and validates the manifest of the backup `name`.
+    pub fn decode(name: &str, bytes: &[u8]) -> Result<Manifest, ManifestError> {
+        /// The fields that every release can read, regardless of what later releases add.
         #[derive(Deserialize)]
         struct Version {
             format: u32,
@@ -137,64 +137,64 @@ impl Manifest {
             #[serde(default)]
             level: u32,
         }
-        let damaged = |_| BadManifest::Damaged("it cannot be parsed");
-        let Version { format, software, level } = serde_json::from_slice(bytes).map_err(damaged)?;
+        let corrupt = |_| ManifestError::Corrupt("it cannot be parsed");
+        let Version { format, software, level } = serde_json::from_slice(bytes).map_err(corrupt)?;
         if level > LEVEL {
-            return Err(BadManifest::Newer { software, level });
+            return Err(ManifestError::TooNew { software, level });
         }
-        if format != FORMAT && format != SEALED {
-            return Err(BadManifest::Format(format));
+        if format != PLAINTEXT_FORMAT && format != ENCRYPTED_FORMAT {
+            return Err(ManifestError::Format(format));
         }
-        let manifest: Manifest = serde_json::from_slice(bytes).map_err(damaged)?;
+        let manifest: Manifest = serde_json::from_slice(bytes).map_err(corrupt)?;
         if manifest.sha256 != manifest.checksum() {
-            return Err(BadManifest::Damaged("its checksum does not match"));
+            return Err(ManifestError::Corrupt("its checksum does not match"));
         }
         if manifest.name != name {
-            return Err(BadManifest::Damaged("it belongs to a backup with a different name"));
+            return Err(ManifestError::Corrupt("it belongs to a backup with a different name"));
         }
-        // Names come from outside: none may lead out of the backup's folder.
+        // File names are untrusted input and must not escape the backup's directory.
         let names: BTreeSet<&str> = manifest.files.iter().map(|file| file.name.as_str()).collect();
-        if names.len() < manifest.files.len() || !names.iter().all(|name| is_file_name(name)) {
-            return Err(BadManifest::Damaged("it lists invalid or duplicate file names"));
+        if names.len() < manifest.files.len() || !names.iter().all(|name| is_safe_file_name(name)) {
+            return Err(ManifestError::Corrupt("it lists invalid or duplicate file names"));
         }
         if manifest.id().is_none() || u128::from_str_radix(&manifest.cluster_id, 16).is_err() {
-            return Err(BadManifest::Damaged("it has no valid backup ID or cluster ID"));
+            return Err(ManifestError::Corrupt("it has no valid backup ID or cluster ID"));
         }
         Ok(manifest)
     }
 
-    /// The backup's id.
+    /// Returns the backup ID, or `None` if it is malformed.
     pub fn id(&self) -> Option<RequestId> {
         self.backup_id.parse().ok()
     }
 
-    /// When it started, in milliseconds since 1970.
-    pub fn began_ms(&self) -> u64 {
-        millis(&self.began_at).unwrap_or(0)
+    /// When the backup started, in Unix milliseconds.
+    pub fn started_ms(&self) -> u64 {
+        parse_time_ms(&self.began_at).unwrap_or(0)
     }
 
-    /// When it was complete, in milliseconds since 1970.
+    /// When the backup finished, in Unix milliseconds.
     pub fn completed_ms(&self) -> u64 {
-        millis(&self.completed_at).unwrap_or(u64::MAX)
+        parse_time_ms(&self.completed_at).unwrap_or(u64::MAX)
     }
 
-    /// The one file that holds this.
-    pub fn file(&self, holds: Holds) -> Result<&File, Error> {
-        let mut found = self.files.iter().filter(|file| file.holds == holds);
-        match (found.next(), found.next()) {
+    /// Returns the file of the given kind. Fails unless there is exactly one.
+    pub fn file(&self, kind: BackupFileKind) -> Result<&BackupFile, Error> {
+        let mut matching = self.files.iter().filter(|file| file.holds == kind);
+        match (matching.next(), matching.next()) {
             (Some(file), None) => Ok(file),
-            _ => Err(Error::damaged(MANIFEST, format!("it must list exactly one file for {holds:?}"))),
+            _ => Err(Error::corrupt(MANIFEST_FILE, format!("it must list exactly one file for {kind:?}"))),
         }
     }
 
-    /// Bytes of all files.
-    pub fn bytes(&self) -> u64 {
+    /// The combined size of the listed files.
+    pub fn total_bytes(&self) -> u64 {
         self.files.iter().map(|file| file.bytes).sum()
     }
 
-    /// As callers see it.
-    pub fn shown(&self) -> v1::Backup {
-        let shown = |file: &File| v1::BackupFile {
+    /// Converts the manifest to its API form.
+    pub fn to_proto(&self) -> v1::Backup {
+        let file_to_proto = |file: &BackupFile| v1::BackupFile {
             name: file.name.clone(),
             bytes: file.bytes,
             sha256: file.sha256.clone(),
@@ -211,21 +211,21 @@ impl Manifest {
             completed_at: self.completed_at.clone(),
             software: self.software.clone(),
             shards: self.shards,
-            bytes: self.bytes(),
-            files: self.files.iter().map(shown).collect(),
+            bytes: self.total_bytes(),
+            files: self.files.iter().map(file_to_proto).collect(),
             problem: String::new(),
             encrypted_with: self.encrypted_with.clone(),
         }
     }
 
     fn checksum(&self) -> String {
-        let bare = Manifest { sha256: String::new(), ..self.clone() };
-        hex(&Sha256::digest(serde_json::to_vec(&bare).expect("texts and numbers are JSON")))
+        let without_checksum = Manifest { sha256: String::new(), ..self.clone() };
+        hex(&Sha256::digest(serde_json::to_vec(&without_checksum).expect("the manifest should serialize to JSON")))
     }
 }
 
-/// An RFC 3339 time in milliseconds since 1970.
-pub fn millis(time: &str) -> Option<u64> {
+/// Parses an RFC 3339 time into Unix milliseconds.
+pub fn parse_time_ms(time: &str) -> Option<u64> {
     time.parse::<jiff::Timestamp>().ok()?.as_millisecond().try_into().ok()
 }
 
@@ -239,24 +239,24 @@ pub fn table_file(table: Table) -> &'static str {
     }
 }
 
-/// Whether this can be the name of a backup: when it began, and chance.
+/// Whether `name` has the form of a backup name: the start time and a random suffix, as in `20261121T155000Z-0123abcd`.
 pub fn is_backup_name(name: &str) -> bool {
-    let shape = |(at, byte): (usize, u8)| match at {
+    let is_valid_byte = |(index, byte): (usize, u8)| match index {
         8 => byte == b'T',
         15 => byte == b'Z',
         16 => byte == b'-',
         17.. => byte.is_ascii_digit() || (b'a'..=b'f').contains(&byte),
         _ => byte.is_ascii_digit(),
     };
-    name.len() == 25 && name.bytes().enumerate().all(shape)
+    name.len() == 25 && name.bytes().enumerate().all(is_valid_byte)
 }
 
-fn is_file_name(name: &str) -> bool {
-    let plain = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b"-_.".contains(&b);
-    name != MANIFEST
+fn is_safe_file_name(name: &str) -> bool {
+    let is_allowed = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b"-_.".contains(&b);
+    name != MANIFEST_FILE
         && name.len() <= 128
         && name.starts_with(|c: char| c.is_ascii_lowercase())
-        && name.bytes().all(plain)
+        && name.bytes().all(is_allowed)
 }
 
 #[cfg(test)]
@@ -266,17 +266,17 @@ pub mod tests {
     const NAME: &str = "20261121T155000Z-0123abcd";
 
     pub fn manifest() -> Manifest {
-        let file = |name: &str, holds| File {
+        let file = |name: &str, kind| BackupFile {
             name: name.into(),
-            holds,
+            holds: kind,
             bytes: 5,
             sha256: "ab".repeat(32),
             entries: 1,
             numbers: 0,
         };
-        let version = Holds::Version { registry: RegistryId(1), version: VersionId(2) };
+        let version = BackupFileKind::Version { registry: RegistryId(1), version: VersionId(2) };
         Manifest {
-            format: FORMAT,
+            format: PLAINTEXT_FORMAT,
             name: NAME.into(),
             backup_id: RequestId(7).to_string(),
             cluster_id: format!("{:032x}", u128::MAX),
@@ -290,8 +290,8 @@ pub mod tests {
             feed_positions: None,
             replaced: Vec::new(),
             files: vec![
-                file("catalog.json", Holds::Catalog),
-                file("suppressions.jsonl", Holds::Table(Table::Standing)),
+                file("catalog.json", BackupFileKind::Catalog),
+                file("suppressions.jsonl", BackupFileKind::Table(Table::Standing)),
                 file("registry-federal-2.blocks", version),
             ],
             sha256: String::new(),
@@ -299,50 +299,50 @@ pub mod tests {
     }
 
     #[test]
-    fn a_manifest_reads_back_and_any_flipped_bit_is_noticed() {
+    fn manifest_round_trips_and_detects_bit_flips() {
         let encoded = manifest().encode();
-        let read = Manifest::decode(NAME, &encoded).expect("what was written");
+        let read = Manifest::decode(NAME, &encoded).expect("the manifest should decode");
         assert_eq!(Manifest { sha256: String::new(), ..read.clone() }, manifest());
-        for at in 0..encoded.len() {
+        for index in 0..encoded.len() {
             for bit in 0..8 {
                 let mut flipped = encoded.clone();
-                flipped[at] ^= 1 << bit;
-                // What says the same in other words is no damage.
+                flipped[index] ^= 1 << bit;
+                // A flip that decodes to the same manifest is harmless.
                 if let Ok(other) = Manifest::decode(NAME, &flipped) {
-                    assert_eq!(other, read, "byte {at}, bit {bit}");
+                    assert_eq!(other, read, "byte {index}, bit {bit}");
                 }
             }
         }
     }
 
     #[test]
-    fn a_manifest_of_another_format_or_with_files_elsewhere_is_refused() {
+    fn unknown_format_or_invalid_name_is_rejected() {
         let other = Manifest { format: 3, ..manifest() }.encode();
-        assert_eq!(Manifest::decode(NAME, &other), Err(BadManifest::Format(3)));
+        assert_eq!(Manifest::decode(NAME, &other), Err(ManifestError::Format(3)));
         for bad in ["../x", "a/b", ".x", "", "manifest.json", "A"] {
             let mut other = manifest();
             other.files[0].name = bad.into();
-            assert!(matches!(Manifest::decode(NAME, &other.encode()), Err(BadManifest::Damaged(_))), "{bad}");
+            assert!(matches!(Manifest::decode(NAME, &other.encode()), Err(ManifestError::Corrupt(_))), "{bad}");
         }
         assert!(Manifest::decode("20261121T155000Z-0123abce", &manifest().encode()).is_err());
     }
 
     #[test]
-    fn a_backup_of_a_higher_feature_level_is_refused_whatever_else_it_says() {
-        let mut later = serde_json::to_value(manifest()).expect("a manifest is JSON");
+    fn higher_feature_level_is_rejected_before_other_checks() {
+        let mut later = serde_json::to_value(manifest()).expect("the manifest should serialize to JSON");
         later["level"] = (LEVEL + 1).into();
         later["software"] = "7.1.0".into();
         later["format"] = 9.into();
         later["more"] = serde_json::json!([1]);
-        let newer = BadManifest::Newer { software: "7.1.0".into(), level: LEVEL + 1 };
+        let newer = ManifestError::TooNew { software: "7.1.0".into(), level: LEVEL + 1 };
         assert_eq!(Manifest::decode(NAME, later.to_string().as_bytes()), Err(newer));
-        let first = String::from_utf8(Manifest { level: 0, ..manifest() }.encode()).expect("text");
-        assert!(!first.contains("level"), "the first release reads what a cluster of its level wrote");
-        assert!(Manifest::decode(NAME, first.as_bytes()).is_ok());
+        let level_zero = String::from_utf8(Manifest { level: 0, ..manifest() }.encode()).expect("text");
+        assert!(!level_zero.contains("level"), "the first release must be able to read a level 0 manifest");
+        assert!(Manifest::decode(NAME, level_zero.as_bytes()).is_ok());
     }
 
     #[test]
-    fn names_of_backups_have_one_shape() {
+    fn malformed_backup_names_are_rejected() {
         assert!(is_backup_name(NAME));
         for bad in ["", "..", "20261121T155000Z-0123abcg", "20261121T155000Z_0123abcd", "20261121T155000Z-0123abcd/"] {
             assert!(!is_backup_name(bad), "{bad}");

@@ -1,9 +1,10 @@
-//! A new cluster that takes the place of a lost one: finding that out at startup, and the decision to do without its data.
+//! Detects at startup whether this cluster replaces a lost one (its predecessor), and lets an operator start fresh
+//! without the predecessor's data.
 
 use std::time::Duration;
 
-use dnc_cluster::{can_answer, decide, predecessor};
-use dnc_core::catalog::{Catalog, Change, Clue};
+use dnc_cluster::{can_serve, commit, predecessor};
+use dnc_core::catalog::{Catalog, Change, PredecessorClue};
 use dnc_proto::v1;
 use futures::future::BoxFuture;
 use tokio::time::sleep;
@@ -11,37 +12,46 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Backups, Error};
 
-/// The time to find the archive's owner. After it, a cluster in use goes on, and the archiver reports the owner later.
-const READ_OWNER: Duration = Duration::from_secs(2);
-/// The time after which a new cluster says what it waits for.
-const PATIENCE: Duration = Duration::from_secs(10);
-/// The time between attempts.
-const RETRY: Duration = Duration::from_secs(1);
+/// The time limit for reading which cluster owns the audit archive. After it, a cluster that is in use continues, and
+/// the archiver reports the owner later.
+const READ_OWNER_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a new cluster waits for the archive before it logs a warning.
+const WARNING_DELAY: Duration = Duration::from_secs(10);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Whether nothing shows yet that the cluster is in use, or what it replaces.
+/// Whether the cluster has no sign of use, no restore and no known predecessor.
 fn is_new(catalog: &Catalog) -> bool {
-    let has_past = catalog.restored.is_some() || catalog.restoring.is_some() || !catalog.predecessors.is_empty();
-    catalog.not_empty().is_none() && catalog.audit.log.is_none() && !has_past
+    let has_history = catalog.restored.is_some() || catalog.restoring.is_some() || !catalog.predecessors.is_empty();
+    catalog.non_empty_reason().is_none() && catalog.audit.log.is_none() && !has_history
 }
 
 impl Backups {
-    /// Makes the cluster await a restore if it is not the expected one, or not the archive's owner. Cancels `looked` when the cluster
-    /// knows, or when it is in use and cannot know. Until then the router loads no list, so no number is CLEAR.
+    /// Makes the cluster await a restore if its ID differs from `expected` or from the audit archive's owner.
+    ///
+    /// Cancels `finished` once the cluster has the result, or if the cluster is in use and the result is unavailable.
+    /// Until then the router loads no list, so no number is CLEAR.
     pub fn look_for_predecessor<'a>(
         &'a self,
         expected: Option<u128>,
         archive_owner: BoxFuture<'a, Option<u128>>,
-        looked: CancellationToken,
+        finished: CancellationToken,
     ) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            self.wait_until(|catalog| catalog.founding.is_some()).await;
-            let (by_archive, by_setting) = (CancellationToken::new(), CancellationToken::new());
+            self.wait_until(|catalog| catalog.bootstrap.is_some()).await;
+            let (archive_checked, setting_checked) = (CancellationToken::new(), CancellationToken::new());
             tokio::join!(
-                async { self.report(self.find_owner(archive_owner).await, Clue::Archive, &by_archive).await },
-                self.report(expected, Clue::ExpectedId, &by_setting),
                 async {
-                    tokio::join!(by_archive.cancelled(), by_setting.cancelled());
-                    looked.cancel();
+                    self.report_predecessor(
+                        self.find_owner(archive_owner).await,
+                        PredecessorClue::Archive,
+                        &archive_checked,
+                    )
+                    .await
+                },
+                self.report_predecessor(expected, PredecessorClue::ExpectedId, &setting_checked),
+                async {
+                    tokio::join!(archive_checked.cancelled(), setting_checked.cancelled());
+                    finished.cancel();
                 }
             );
         })
@@ -50,9 +60,9 @@ impl Backups {
     /// Waits for the archive's owner for as long as the cluster is new.
     async fn find_owner(&self, archive_owner: BoxFuture<'_, Option<u128>>) -> Option<u128> {
         let in_use = async {
-            sleep(READ_OWNER).await;
-            self.wait_until(can_answer).await;
-            if self.cluster.wait_for(PATIENCE, |catalog| !is_new(catalog)).await.is_err() {
+            sleep(READ_OWNER_TIMEOUT).await;
+            self.wait_until(can_serve).await;
+            if self.cluster.wait_for(WARNING_DELAY, |catalog| !is_new(catalog)).await.is_err() {
                 tracing::warn!(
                     "router is not ready: this cluster is empty, and must open its audit archive to tell whether it replaces another one"
                 );
@@ -68,34 +78,35 @@ impl Backups {
         owner
     }
 
-    /// Reports a predecessor until the cluster knows it. Cancels `settled` then, or before if the cluster is in use at a feature level
-    /// that cannot record one: its upgrade must be able to finish.
-    async fn report(&self, other: Option<u128>, clue: Clue, settled: &CancellationToken) {
-        while let Some(other) = other.filter(|other| !self.cluster.known().catalog.knows_cluster(*other)) {
-            self.wait_until(can_answer).await;
-            match predecessor::report(&self.cluster, other, clue).await {
+    /// Retries until the catalog has recorded the predecessor, then cancels `settled`. Cancels it early if the cluster
+    /// is in use at a feature level that cannot record one, so that its upgrade can finish.
+    async fn report_predecessor(&self, other_id: Option<u128>, clue: PredecessorClue, settled: &CancellationToken) {
+        while let Some(other_id) = other_id.filter(|other_id| !self.cluster.snapshot().catalog.knows_cluster(*other_id))
+        {
+            self.wait_until(can_serve).await;
+            match predecessor::report(&self.cluster, other_id, clue).await {
                 Ok(true) => break,
-                Ok(false) if !is_new(&self.cluster.known().catalog) => settled.cancel(),
+                Ok(false) if !is_new(&self.cluster.snapshot().catalog) => settled.cancel(),
                 Ok(false) | Err(_) => {}
             }
-            sleep(RETRY).await;
+            sleep(RETRY_INTERVAL).await;
         }
         settled.cancel();
     }
 
-    /// Gives up the data of the clusters whose restore is awaited.
+    /// Stops waiting for a restore, and abandons the predecessors' data.
     pub async fn start_fresh(&self) -> Result<v1::StartedFresh, Error> {
-        let (_, mut known) = decide::propose(&self.cluster, &Change::Read, decide::deadline()).await?;
+        let (_, mut snapshot) = commit::propose(&self.cluster, &Change::Read, commit::deadline()).await?;
         let cluster_ids: Vec<String> =
-            known.catalog.predecessors.awaited.keys().map(|id| format!("{id:032x}")).collect();
+            snapshot.catalog.predecessors.awaited.keys().map(|id| format!("{id:032x}")).collect();
         if !cluster_ids.is_empty() {
-            (_, known) = decide::decide(&self.cluster, &Change::StartFresh, decide::deadline()).await?;
+            (_, snapshot) = commit::propose_and_confirm(&self.cluster, &Change::StartFresh, commit::deadline()).await?;
             tracing::warn!(?cluster_ids, "started fresh; the opt-outs of these clusters do not apply here");
         }
-        Ok(v1::StartedFresh { cluster_ids, revision: known.catalog.view_revision })
+        Ok(v1::StartedFresh { cluster_ids, revision: snapshot.catalog.view_revision })
     }
 
     async fn wait_until(&self, condition: fn(&Catalog) -> bool) {
-        while self.cluster.wait_for(super::LIMIT, condition).await.is_err() {}
+        while self.cluster.wait_for(super::OPERATION_TIMEOUT, condition).await.is_err() {}
     }
 }

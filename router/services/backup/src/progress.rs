@@ -1,4 +1,4 @@
-//! How far a backup is, told to its caller as far as they keep up.
+//! Best-effort progress events for the client of a backup operation.
 
 use std::time::Duration;
 
@@ -8,59 +8,59 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tonic::Status;
 
-/// The least time between two events of one file.
-const PAUSE: Duration = Duration::from_millis(100);
+/// The minimum time between two events for the same file.
+const MIN_EVENT_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Tells how far a backup is.
+/// Reports the progress of creating, verifying or restoring a backup.
 pub struct Progress {
     sender: mpsc::Sender<Result<v1::BackupEvent, Status>>,
-    now: Mutex<(v1::BackupProgress, Instant)>,
+    state: Mutex<(v1::BackupProgress, Instant)>,
 }
 
 // === impl Progress ===
 
 impl Progress {
-    /// Tells it here.
+    /// Creates a reporter that sends its events to `sender`.
     pub fn new(sender: mpsc::Sender<Result<v1::BackupEvent, Status>>) -> Self {
-        Self { sender, now: Mutex::new((v1::BackupProgress::default(), Instant::now())) }
+        Self { sender, state: Mutex::new((v1::BackupProgress::default(), Instant::now())) }
     }
 
-    /// For work that has no client.
-    pub fn unheard() -> Self {
+    /// Creates a reporter that discards its events, for work that has no client.
+    pub fn silent() -> Self {
         Self::new(mpsc::channel(1).0)
     }
 
-    /// Something begins that goes over so many bytes; 0 if it is not known.
-    pub fn total(&self, total_bytes: u64) {
-        self.now.lock().0 = v1::BackupProgress { total_bytes, ..v1::BackupProgress::default() };
+    /// Resets the counters for a phase that will process `total_bytes` (0 if unknown).
+    pub fn start_phase(&self, total_bytes: u64) {
+        self.state.lock().0 = v1::BackupProgress { total_bytes, ..v1::BackupProgress::default() };
     }
 
-    /// This is done with this file from here on.
+    /// Reports that `step`, such as `writing`, has started on `file`.
     pub fn step(&self, step: &str, file: &str) {
-        let mut now = self.now.lock();
-        now.0 = v1::BackupProgress { step: step.into(), file: file.into(), entries: 0, ..now.0 };
-        self.tell(&mut now);
+        let mut state = self.state.lock();
+        state.0 = v1::BackupProgress { step: step.into(), file: file.into(), entries: 0, ..state.0 };
+        self.send(&mut state);
     }
 
-    /// So many more entries, and bytes.
+    /// Adds to the counts of processed entries and bytes.
     pub fn advance(&self, entries: u64, bytes: u64) {
-        let mut now = self.now.lock();
-        now.0.entries += entries;
-        now.0.bytes += bytes;
-        if now.1.elapsed() >= PAUSE {
-            self.tell(&mut now);
+        let mut state = self.state.lock();
+        state.0.entries += entries;
+        state.0.bytes += bytes;
+        if state.1.elapsed() >= MIN_EVENT_INTERVAL {
+            self.send(&mut state);
         }
     }
 
-    /// Waits until the caller has left.
-    pub async fn gone(&self) {
+    /// Waits until the client disconnects.
+    pub async fn disconnected(&self) {
         self.sender.closed().await;
     }
 
-    /// A caller that does not keep up misses events, and nothing else.
-    fn tell(&self, now: &mut (v1::BackupProgress, Instant)) {
-        now.1 = Instant::now();
-        let event = v1::backup_event::Event::Progress(now.0.clone());
+    /// Never blocks: a slow client only misses events.
+    fn send(&self, state: &mut (v1::BackupProgress, Instant)) {
+        state.1 = Instant::now();
+        let event = v1::backup_event::Event::Progress(state.0.clone());
         let _ = self.sender.try_send(Ok(v1::BackupEvent { event: Some(event) }));
     }
 }

@@ -1,79 +1,83 @@
-//! Restoring a backup and its change log into a newly founded cluster.
+//! Restores a backup and its change log into a newly bootstrapped cluster.
 //!
-//! All files are verified before anything is changed ([`Plan`]). Then the catalog notes that it is being restored, which keeps
-//! everybody else from changing it; the shards take entries and blocks; and one change of the catalog makes all of it
-//! count. Until then no registry is in force, so no check is CLEAR; new opt-outs go to the staged ones. Every step can be done twice: a restore that was
-//! interrupted is begun again, and finds what is there.
+//! 1. All files are verified before anything is changed ([`RestorePlan`]).
+//! 2. The catalog is marked as restoring, which blocks other changes to it.
+//! 3. The entries and list blocks are written to the shards.
+//! 4. A single catalog change activates the restored data.
+//!
+//! No registry is active before the last step, so no check returns CLEAR. New opt-outs go to the staged registries.
+//! Every step is idempotent, so an interrupted restore can simply be run again.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use dnc_clock::{now_ms, time};
-use dnc_cluster::{SharedCluster, can_answer, decide};
-use dnc_core::catalog::{Catalog, Change, RestoreDetails, Restored};
-use dnc_core::command::{MAX_BATCH, Seal};
+use dnc_clock::{format_rfc3339, now_ms};
+use dnc_cluster::{SharedCluster, can_serve, commit};
+use dnc_core::catalog::{Catalog, Change, RestoreDetails, RestoreRecord};
+use dnc_core::command::{MAX_BATCH, SealSummary};
 use dnc_core::ids::ShardId;
-use dnc_core::query::{ShardAnswer, ShardQuery};
+use dnc_core::query::{QueryResponse, ShardQuery};
 use dnc_core::record::Table;
 use dnc_core::registry::Registry;
 use dnc_core::release::TENANT_ISOLATION;
 use dnc_lists::import::ImportOptions;
-use dnc_lists::import::ready::{self, Expected};
+use dnc_lists::import::ready::{self, ExpectedContent};
 use dnc_meta_client::CatalogSnapshot;
 use dnc_proto::v1;
 use futures::{StreamExt, TryStreamExt};
 use tokio::time::Instant;
 
-use super::ASK;
-use super::change_log::Target;
+use super::SHARD_TIMEOUT;
+use super::change_log::RestoreTarget;
 use super::error::Error;
-use super::manifest::Holds;
-use super::plan::Plan;
+use super::manifest::BackupFileKind;
+use super::plan::RestorePlan;
 use super::progress::Progress;
-use super::refill::Refill;
-use super::store::Store;
+use super::shard_loader::ShardLoader;
+use super::store::BackupStore;
 
-/// Shards that are asked at once.
-const SHARDS_AT_ONCE: usize = 16;
+const MAX_CONCURRENT_QUERIES: usize = 16;
 
-/// Restores a backup, and as much of the change log as the request asks for.
+/// Restores a backup and the requested part of the change log.
 pub async fn run(
     cluster: &SharedCluster,
     options: &ImportOptions,
-    store: &Store,
+    store: &BackupStore,
     request: &v1::RestoreBackupRequest,
     progress: &Progress,
 ) -> Result<v1::BackupResult, Error> {
-    if !can_answer(&cluster.known().catalog) {
+    if !can_serve(&cluster.snapshot().catalog) {
         return Err(Error::NotReady);
     }
-    // A new cluster reaches its level a moment after its founding, and then learns of its predecessor.
+    // A new cluster reaches its feature level shortly after bootstrap, and only then records which cluster it replaces.
     cluster.reaches_level(TENANT_ISOLATION).await;
-    let plan = Plan::make(store, request, &cluster.known().catalog, progress).await?;
-    // Older members would drop the settings of this level.
-    if plan.manifest.level >= TENANT_ISOLATION || plan.target != Target::Backup {
-        let reached = cluster.wait_for(ASK, |catalog| catalog.level >= TENANT_ISOLATION).await;
+    let plan = RestorePlan::prepare(store, request, &cluster.snapshot().catalog, progress).await?;
+    // Members running an older release would drop the settings of this feature level.
+    if plan.manifest.level >= TENANT_ISOLATION || plan.target != RestoreTarget::Backup {
+        let reached = cluster.wait_for(SHARD_TIMEOUT, |catalog| catalog.level >= TENANT_ISOLATION).await;
         reached.map_err(|_| Error::NeedsLevel(TENANT_ISOLATION))?;
     }
     let mut replayed_changes = 0;
-    if begin(cluster, &plan).await? {
-        replayed_changes = fill(cluster, options, store, &plan, progress).await?;
+    if start(cluster, &plan).await? {
+        replayed_changes = load_data(cluster, options, store, &plan, progress).await?;
         finish(cluster, &plan, request.confirm).await?;
     } else if request.confirm {
-        // It was restored before, and whoever asked for it may not have heard of it.
+        // The restore has already finished, but the client may have missed the response.
         confirm(cluster).await?;
     }
     let restored_keys = if request.with_keys { restore_keys(cluster, &plan).await? } else { 0 };
-    let known = cluster.known();
-    decide::confirm(cluster, &known, decide::deadline()).await?;
-    tracing::info!(name = plan.manifest.name, revision = known.catalog.view_revision, "backup restored");
-    let details = known.catalog.restored.as_ref().and_then(|restored| restored.details.as_ref());
+    let snapshot = cluster.snapshot();
+    commit::confirm(cluster, &snapshot, commit::deadline()).await?;
+    tracing::info!(name = plan.manifest.name, revision = snapshot.catalog.view_revision, "backup restored");
+    let details = snapshot.catalog.restored.as_ref().and_then(|restored| restored.details.as_ref());
     Ok(v1::BackupResult {
-        backup: Some(plan.manifest.shown()),
-        restored_at_revision: known.catalog.view_revision,
-        unconfirmed: known.view.unconfirmed,
-        complete_through: time(details.map_or(plan.complete_through_ms, |details| details.complete_through_ms)),
-        later_changes_through: plan.replay.later_ms.map(time).unwrap_or_default(),
+        backup: Some(plan.manifest.to_proto()),
+        restored_at_revision: snapshot.catalog.view_revision,
+        unconfirmed: snapshot.view.restore_unconfirmed,
+        complete_through: format_rfc3339(
+            details.map_or(plan.complete_through_ms, |details| details.complete_through_ms),
+        ),
+        later_changes_through: plan.replay.last_skipped_ms.map(format_rfc3339).unwrap_or_default(),
         replayed_changes,
         restored_keys,
         notes: dnc_diagnostic::messages(&plan.notes),
@@ -81,137 +85,148 @@ pub async fn run(
     })
 }
 
-/// Says that opt-outs are there that came after the backup; the catalog in which that is so.
+/// Confirms that the opt-outs received after the backup have been reapplied. Returns the updated catalog.
 pub async fn confirm(cluster: &SharedCluster) -> Result<Arc<CatalogSnapshot>, Error> {
-    if cluster.known().catalog.awaits_restore() {
+    if cluster.snapshot().catalog.awaits_restore() {
         return Err(Error::AwaitingRestore);
     }
-    let (_, known) = decide::decide(cluster, &Change::ConfirmRestore, decide::deadline()).await?;
-    Ok(known)
+    let (_, snapshot) = commit::propose_and_confirm(cluster, &Change::ConfirmRestore, commit::deadline()).await?;
+    Ok(snapshot)
 }
 
-/// Notes that this restore is running. Whether it still has to be done: not if it was before.
-async fn begin(cluster: &SharedCluster, plan: &Plan) -> Result<bool, Error> {
-    let (backup, known) = (plan.id, cluster.known());
-    let catalog = &known.catalog;
-    let is_under_way = |catalog: &Catalog| catalog.restoring.as_ref().is_some_and(|now| now.backup == backup);
-    let is_restored = catalog.restored.as_ref().is_some_and(|then| then.backup == backup);
-    // The whole log includes whatever an earlier restore of the same cluster has brought.
-    let is_of_source = |earlier: &Restored| format!("{:032x}", earlier.cluster) == plan.manifest.cluster_id;
-    let completes = plan.target == Target::Latest && catalog.replaceable_restore().is_some_and(is_of_source);
-    if catalog.restoring.is_none() && !is_restored && !completes {
-        if let Some(why) = catalog.not_empty().or(catalog.restored.as_ref().map(|_| "it was already restored")) {
-            return Err(Error::NotEmpty(why.into()));
+/// Marks the restore as in progress. Returns false if the same restore has already finished.
+async fn start(cluster: &SharedCluster, plan: &RestorePlan) -> Result<bool, Error> {
+    let (backup, snapshot) = (plan.id, cluster.snapshot());
+    let catalog = &snapshot.catalog;
+    let is_in_progress = |catalog: &Catalog| catalog.restoring.as_ref().is_some_and(|pending| pending.backup == backup);
+    let is_restored = catalog.restored.as_ref().is_some_and(|record| record.backup == backup);
+    // Replaying the whole log yields a superset of any earlier restore from the same source cluster.
+    let has_same_source = |earlier: &RestoreRecord| format!("{:032x}", earlier.cluster) == plan.manifest.cluster_id;
+    let extends_earlier =
+        plan.target == RestoreTarget::Latest && catalog.replaceable_restore().is_some_and(has_same_source);
+    if catalog.restoring.is_none() && !is_restored && !extends_earlier {
+        if let Some(reason) =
+            catalog.non_empty_reason().or(catalog.restored.as_ref().map(|_| "it was already restored"))
+        {
+            return Err(Error::NotEmpty(reason.into()));
         }
         check_mergeable(cluster, catalog, plan).await?;
     }
-    let (_, known) = decide::propose(cluster, &Change::BeginRestore { backup }, decide::deadline()).await?;
-    Ok(is_under_way(&known.catalog))
+    let (_, snapshot) = commit::propose(cluster, &Change::BeginRestore { backup }, commit::deadline()).await?;
+    Ok(is_in_progress(&snapshot.catalog))
 }
 
-/// The cluster's opt-outs are kept, so their registry must exist afterwards. Its exemptions would bypass the backup's revocations.
-async fn check_mergeable(cluster: &SharedCluster, catalog: &Catalog, plan: &Plan) -> Result<(), Error> {
-    let is_kept = |own: &Registry| plan.kept.registries.iter().any(|kept| kept.id == own.id && kept.kind.is_live());
-    let tables = match catalog.registries.values().filter(|registry| registry.kind.is_live()).all(is_kept) {
+/// Fails if the cluster's existing entries cannot be merged with the backup. Its opt-outs are kept, so their registry
+/// must exist after the restore. It must have no exemptions, because they would bypass the backup's revocations.
+async fn check_mergeable(cluster: &SharedCluster, catalog: &Catalog, plan: &RestorePlan) -> Result<(), Error> {
+    let is_in_backup = |existing: &Registry| {
+        plan.catalog.registries.iter().any(|saved| saved.id == existing.id && saved.kind.is_internal())
+    };
+    let tables = match catalog.registries.values().filter(|registry| registry.kind.is_internal()).all(is_in_backup) {
         true => [(Table::Exemptions, "exemptions")].as_slice(),
         false => &[(Table::Exemptions, "exemptions"), (Table::Standing, "opt-outs"), (Table::Removed, "opt-outs")],
     };
     let shards = (0..catalog.shard_map.shards()).map(ShardId);
-    let questions: Vec<_> = shards.flat_map(|shard| tables.iter().map(move |table| (shard, *table))).collect();
+    let queries: Vec<_> = shards.flat_map(|shard| tables.iter().map(move |table| (shard, *table))).collect();
     futures::stream::iter(
-        questions
+        queries
             .into_iter()
-            .map(|(shard, (table, what))| check_empty(cluster, shard, table, what))
+            .map(|(shard, (table, label))| check_empty(cluster, shard, table, label))
             .collect::<Vec<_>>(),
     )
-    .buffer_unordered(SHARDS_AT_ONCE)
+    .buffer_unordered(MAX_CONCURRENT_QUERIES)
     .try_collect()
     .await
 }
 
-async fn check_empty(cluster: &SharedCluster, shard: ShardId, table: Table, what: &str) -> Result<(), Error> {
-    match cluster.query(shard, &ShardQuery::Table { table, after: None }, Instant::now() + ASK).await? {
-        ShardAnswer::Table { records, .. } if records.is_empty() => Ok(()),
-        ShardAnswer::Table { .. } => Err(Error::NotEmpty(format!("it has {what}"))),
+async fn check_empty(cluster: &SharedCluster, shard: ShardId, table: Table, label: &str) -> Result<(), Error> {
+    match cluster.query(shard, &ShardQuery::Table { table, after: None }, Instant::now() + SHARD_TIMEOUT).await? {
+        QueryResponse::Table { records, .. } if records.is_empty() => Ok(()),
+        QueryResponse::Table { .. } => Err(Error::NotEmpty(format!("it has {label}"))),
         _ => Err(Error::Unexpected),
     }
 }
 
 /// Stages the catalog, and writes entries and lists to the shards. Returns the count of replayed changes.
-async fn fill(
+async fn load_data(
     cluster: &SharedCluster,
     options: &ImportOptions,
-    store: &Store,
-    plan: &Plan,
+    store: &BackupStore,
+    plan: &RestorePlan,
     progress: &Progress,
 ) -> Result<u64, Error> {
-    for part in plan.kept.parts() {
-        decide::propose(cluster, &Change::RestorePart { backup: plan.id, part }, decide::deadline()).await?;
+    for part in plan.catalog.restore_parts() {
+        commit::propose(cluster, &Change::RestorePart { backup: plan.id, part }, commit::deadline()).await?;
     }
-    let (manifest, shards) = (&plan.manifest, cluster.known().catalog.shard_map.shards());
-    progress.total(manifest.bytes());
-    let refill = Refill { cluster, store, manifest, erasures: &plan.replay.erasures, progress, shards };
-    // Tenants and registries are never deleted or renamed, so a later catalog knows all of the backup's.
-    let names = plan.kept.names();
+    let (manifest, shards) = (&plan.manifest, cluster.snapshot().catalog.shard_map.shards());
+    progress.start_phase(manifest.total_bytes());
+    let loader = ShardLoader { cluster, store, manifest, erasures: &plan.replay.erasures, progress, shards };
+    // Tenants and registries are never deleted or renamed, so a later catalog resolves every name in the backup.
+    let names = plan.catalog.names();
     for table in Table::ALL {
-        refill.table(table, manifest.file(Holds::Table(table))?, &names).await?;
+        loader.load_table(table, manifest.file(BackupFileKind::Table(table))?, &names).await?;
     }
-    let replayed = refill.changes(&plan.replay, &names).await?;
-    for registry in &plan.kept.registries {
-        version(&refill, plan, registry, options).await?;
+    let replayed = loader.replay_changes(&plan.replay, &names).await?;
+    for registry in &plan.catalog.registries {
+        restore_version(&loader, plan, registry, options).await?;
     }
     Ok(replayed)
 }
 
-async fn finish(cluster: &SharedCluster, plan: &Plan, confirm: bool) -> Result<(), Error> {
-    let (manifest, id) =
+async fn finish(cluster: &SharedCluster, plan: &RestorePlan, confirm: bool) -> Result<(), Error> {
+    let (manifest, parse_id) =
         (&plan.manifest, |text: &String| u128::from_str_radix(text, 16).map_err(|_| Error::Unexpected));
     let details = RestoreDetails {
         backup: manifest.id().ok_or(Error::Unexpected)?,
         complete_through_ms: plan.complete_through_ms,
-        replaced: manifest.replaced.iter().map(id).collect::<Result<_, _>>()?,
+        replaced: manifest.replaced.iter().map(parse_id).collect::<Result<_, _>>()?,
     };
-    let restored = Restored {
+    let restored = RestoreRecord {
         backup: plan.id,
-        cluster: id(&manifest.cluster_id)?,
+        cluster: parse_id(&manifest.cluster_id)?,
         revision: manifest.revision,
-        next: plan.kept.next,
+        next: plan.catalog.next,
         at_ms: now_ms(),
         unconfirmed: !confirm,
-        details: (cluster.known().catalog.level >= TENANT_ISOLATION).then_some(details),
+        details: (cluster.snapshot().catalog.level >= TENANT_ISOLATION).then_some(details),
     };
-    decide::propose(cluster, &Change::FinishRestore(restored), decide::deadline()).await?;
+    commit::propose(cluster, &Change::FinishRestore(restored), commit::deadline()).await?;
     Ok(())
 }
 
-/// Returns the count of active keys.
-async fn restore_keys(cluster: &SharedCluster, plan: &Plan) -> Result<u64, Error> {
-    let Some(kept) = &plan.kept.keys else { return Ok(0) };
-    let active: Vec<_> = kept.records.iter().filter(|key| key.is_live(now_ms())).cloned().collect();
+/// Restores the active API keys and returns their count.
+async fn restore_keys(cluster: &SharedCluster, plan: &RestorePlan) -> Result<u64, Error> {
+    let Some(saved) = &plan.catalog.keys else { return Ok(0) };
+    let active: Vec<_> = saved.records.iter().filter(|key| key.is_active(now_ms())).cloned().collect();
     for keys in active.chunks(MAX_BATCH) {
-        let change = Change::RestoreKeys { hmac_keys: kept.hmac_keys.clone(), keys: keys.to_vec() };
-        decide::propose(cluster, &change, decide::deadline()).await?;
+        let change = Change::RestoreKeys { hmac_keys: saved.hmac_keys.clone(), keys: keys.to_vec() };
+        commit::propose(cluster, &change, commit::deadline()).await?;
     }
     Ok(active.len() as u64)
 }
 
-/// Has the shards take the active version of a registry, and the replicas have it ready.
-async fn version(refill: &Refill<'_>, plan: &Plan, registry: &Registry, options: &ImportOptions) -> Result<(), Error> {
+/// Writes a registry's active list version to the shards, and waits until the replicas can serve it.
+async fn restore_version(
+    loader: &ShardLoader<'_>,
+    plan: &RestorePlan,
+    registry: &Registry,
+    options: &ImportOptions,
+) -> Result<(), Error> {
     let Some((version, content)) = registry.active_version() else {
         return Ok(());
     };
     let source =
-        plan.list(registry.id, version).await?.ok_or_else(|| Error::damaged(&registry.name, "it is missing"))?;
-    let seals = refill.version(registry.id, version, source).await?;
-    let sum = seals.iter().fold(Seal { checksum: 0, numbers: 0 }, |sum, seal| Seal {
+        plan.open_list(registry.id, version).await?.ok_or_else(|| Error::corrupt(&registry.name, "it is missing"))?;
+    let seals = loader.load_version(registry.id, version, source).await?;
+    let sum = seals.iter().fold(SealSummary { checksum: 0, numbers: 0 }, |sum, seal| SealSummary {
         checksum: sum.checksum.wrapping_add(seal.checksum),
         numbers: sum.numbers + seal.numbers,
     });
     // The checksum does not depend on how blocks are spread over shards.
-    if sum != (Seal { checksum: content.checksum, numbers: content.numbers }) {
-        return Err(Error::OtherVersion(registry.name.clone()));
+    if sum != (SealSummary { checksum: content.checksum, numbers: content.numbers }) {
+        return Err(Error::ChecksumMismatch(registry.name.clone()));
     }
     let deadline = Instant::now() + Duration::from_secs(options.verify_s);
-    ready::wait(refill.cluster, (registry.id, version), Expected::Seals(&seals), deadline).await?;
+    ready::wait(loader.cluster, (registry.id, version), ExpectedContent::Seals(&seals), deadline).await?;
     Ok(())
 }

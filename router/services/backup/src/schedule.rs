@@ -1,19 +1,20 @@
-//! Backups by schedule, of which the newest are kept.
+//! Scheduled backups and their retention.
 //!
-//! Every router that has the same settings looks at the place when a backup is due, at a moment of its own; whoever looks first makes
-//! it, and the others see that it was begun. A cell decides between two that look in the same moment. Without it, below feature level 5,
-//! they make one more than is needed, which is deleted in its turn. Backups go on while the meta group cannot decide.
+//! When a backup is due, each router with the same settings checks the location after a random delay. The first one
+//! creates the backup, and the others see it in progress. A compare-and-swap on a cell (a shared value in shard 0)
+//! breaks ties. Below feature level 5 that cell is not available, so a tie creates an extra backup, which retention
+//! later deletes. Backups continue while the meta group has no quorum.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use dnc_clock::{self as clock, now_ms};
-use dnc_cluster::{SharedCluster, can_answer, cells};
+use dnc_cluster::{SharedCluster, can_serve, cells};
 use dnc_core::catalog::Catalog;
 use dnc_core::cell::CellName;
 use dnc_core::release::TENANT_ISOLATION;
-use dnc_lists::schedule::{BadSchedule, Schedule};
+use dnc_lists::schedule::{Schedule, ScheduleError};
 use dnc_retry::RetryPolicy;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
@@ -21,39 +22,39 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
 use super::change_log::ChangeLog;
-use super::store::Store;
+use super::store::BackupStore;
 use super::{Backups, Error, Manifest, Progress, create, verify};
 use crate::telemetry;
 
-/// Routers look within so long after a backup is due.
+/// The maximum random delay before a router checks whether a backup is due.
 const STAGGER_MS: u64 = 60_000;
-/// The same when the change log needs a backup to start from.
+/// The maximum random delay when the change log needs a full backup to start from.
 const URGENT_STAGGER_MS: u64 = 2_000;
-/// How long another router's backup is waited for in that case.
+/// How long to wait for another router's incomplete backup when there is no usable one.
 const URGENT_WAIT_MS: u64 = 300_000;
-/// The time in which a backup that a router has started shows in the location.
-const START_MS: u64 = 10_000;
-/// The place is looked at so often at least.
-const LOOK_MS: u64 = 3_600_000;
-/// When a look that failed is repeated.
-const RETRY: RetryPolicy = RetryPolicy::jittered(Duration::from_secs(5), Duration::from_secs(600));
-/// So long a backup by schedule may take. One that was begun longer ago and is not complete was broken off.
-const LIMIT: Duration = Duration::from_secs(6 * 3_600);
+/// The time allowed for a newly started backup to appear in the location.
+const START_GRACE_MS: u64 = 10_000;
+const MAX_POLL_INTERVAL_MS: u64 = 3_600_000;
+/// The backoff after a failed check or backup.
+const RETRY_POLICY: RetryPolicy = RetryPolicy::jittered(Duration::from_secs(5), Duration::from_secs(600));
+/// The time limit for a scheduled backup. An incomplete backup that is older than this was interrupted.
+const SCHEDULED_BACKUP_TIMEOUT: Duration = Duration::from_secs(6 * 3_600);
 
-/// Backups that a router makes by itself.
+/// Settings for scheduled backups.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct BackupOptions {
-    /// Where they go: `file:///folder` or `s3://bucket/path`. The change log goes there too. None are made without it.
+    /// The location of backups and the change log: `file:///directory` or `s3://bucket/path`. If empty, both are
+    /// disabled.
     pub place: String,
-    /// When: five fields of cron.
+    /// When to create backups, as a 5-field cron expression.
     pub schedule: String,
-    /// The IANA time zone in which they are meant.
+    /// The IANA time zone of the schedule.
     pub time_zone: String,
-    /// Complete backups of this cluster that are kept there; older ones are deleted.
+    /// How many complete backups of this cluster to keep. Older ones are deleted.
     pub keep: u16,
-    /// The file with the keys that backups are encrypted with, these and those that callers ask for: the first one encrypts, all of
-    /// them decrypt. In the clear without it.
+    /// The file with the encryption keys for both scheduled and on-demand backups. The first key encrypts, and all keys
+    /// decrypt. If unset, backups are not encrypted.
     pub key_file: PathBuf,
 }
 
@@ -72,8 +73,8 @@ impl Default for BackupOptions {
 }
 
 impl BackupOptions {
-    /// When backups are made.
-    pub fn schedule(&self) -> Result<Schedule, BadSchedule> {
+    /// Parses the cron expression and time zone.
+    pub fn schedule(&self) -> Result<Schedule, ScheduleError> {
         Schedule::parse(&self.schedule, &self.time_zone)
     }
 }
@@ -81,90 +82,95 @@ impl BackupOptions {
 // === impl Backups ===
 
 impl Backups {
-    /// Makes backups by the router's settings, until the router stops.
-    pub async fn follow_schedule(self) {
-        let plan = &self.schedule;
-        let (false, Ok(schedule)) = (plan.place.is_empty(), plan.schedule()) else { return };
-        // Until it is known better: a place that cannot be looked at has no backup.
+    /// Creates backups on the configured schedule until the router stops.
+    pub async fn run_schedule(self) {
+        let options = &self.options;
+        let (false, Ok(schedule)) = (options.place.is_empty(), options.schedule()) else { return };
+        // Report a backup as due until the location has been read, so that an unreachable location counts as having
+        // none.
         telemetry::backup_due(now_ms());
-        let (mut pause, mut backoff) = (0, RETRY.backoff());
-        let following = async {
+        let (mut pause_ms, mut backoff) = (0, RETRY_POLICY.backoff());
+        let schedule_loop = async {
             loop {
-                let stagger = Duration::from_millis(pause + rand::random_range(0..STAGGER_MS));
+                let stagger = Duration::from_millis(pause_ms + rand::random_range(0..STAGGER_MS));
                 if tokio::time::timeout(stagger, self.needs_backup.notified()).await.is_ok() {
                     tokio::time::sleep(Duration::from_millis(rand::random_range(0..URGENT_STAGGER_MS))).await;
                 }
-                while self.cluster.wait_for(LIMIT, has_data).await.is_err() {}
-                let tended = self.tend(&schedule).await;
-                self.status.lock().backup_problem = tended.as_ref().err().map(Error::to_string);
-                match tended {
+                while self.cluster.wait_for(SCHEDULED_BACKUP_TIMEOUT, has_data).await.is_err() {}
+                let result = self.back_up_and_prune(&schedule).await;
+                self.status.lock().backup_problem = result.as_ref().err().map(Error::to_string);
+                match result {
                     Ok(due) => {
-                        pause = due.saturating_sub(now_ms()).min(LOOK_MS);
+                        pause_ms = due.saturating_sub(now_ms()).min(MAX_POLL_INTERVAL_MS);
                         backoff.reset();
                     }
-                    Err(why) => {
-                        tracing::warn!(%why, "scheduled backup failed; retrying");
-                        pause = 0;
+                    Err(error) => {
+                        tracing::warn!(why = %error, "scheduled backup failed; retrying");
+                        pause_ms = 0;
                         tokio::time::sleep(backoff.next_delay()).await;
                     }
                 }
             }
         };
-        let _: Option<()> = self.stop.run_until_cancelled(following).await;
+        let _: Option<()> = self.stop.run_until_cancelled(schedule_loop).await;
     }
 
-    /// Makes a backup if one is due, and deletes those that are too many. When the next one is due, milliseconds since 1970.
-    async fn tend(&self, schedule: &Schedule) -> Result<u64, Error> {
-        let (plan, cluster) = (&self.schedule, self.cluster_id()?);
+    /// Creates a backup if one is due, and deletes those beyond the retention count. Returns the next due time in Unix
+    /// milliseconds.
+    async fn back_up_and_prune(&self, schedule: &Schedule) -> Result<u64, Error> {
+        let (options, cluster_id) = (&self.options, self.cluster_id()?);
         let has_log = self.cluster.reaches_level(TENANT_ISOLATION).await;
-        let store = Store::open_to_write(&plan.place, &self.lists.sync).await?.with_keys(plan).await?;
-        let log = ChangeLog::new(&store, &cluster);
-        let look = async || {
-            let (all, incomplete) = verify::survey(&store).await?;
-            self.note_other_clusters(&all);
-            let own: Vec<Manifest> = all.into_iter().filter(|backup| backup.cluster_id == cluster).collect();
-            // One that is only being made does not count here: it may fail, and nobody would hear of it.
-            if let Some(last) = own.first() {
-                telemetry::backup_due(after(schedule, last.began_ms()));
+        let store =
+            BackupStore::open_writable(&options.place, &self.list_options.sync).await?.with_keys(options).await?;
+        let log = ChangeLog::new(&store, &cluster_id);
+        let scan_location = async || {
+            let (all, incomplete) = verify::scan_backups(&store).await?;
+            self.record_other_clusters(&all);
+            let own_backups: Vec<Manifest> = all.into_iter().filter(|backup| backup.cluster_id == cluster_id).collect();
+            // The metric ignores a backup in progress. Otherwise its failure would go unnoticed.
+            if let Some(last) = own_backups.first() {
+                telemetry::backup_due(next_scheduled_ms(schedule, last.started_ms()));
             }
             let gap_ms = log.head().await?.and_then(|head| head.gap).map_or(0, |gap| gap.found_ms);
-            let is_usable = |last: &&Manifest| !has_log || (last.feed_positions.is_some() && last.began_ms() >= gap_ms);
-            let last = own.first().filter(is_usable).map(Manifest::began_ms);
-            Ok::<_, Error>((due(schedule, last, &incomplete, now_ms()), own))
+            let is_usable =
+                |last: &&Manifest| !has_log || (last.feed_positions.is_some() && last.started_ms() >= gap_ms);
+            let last = own_backups.first().filter(is_usable).map(Manifest::started_ms);
+            Ok::<_, Error>((next_due_ms(schedule, last, &incomplete, now_ms()), own_backups))
         };
-        let (mut next_ms, mut own) = look().await?;
+        let (mut next_ms, mut own_backups) = scan_location().await?;
         if next_ms <= now_ms() {
-            if has_log && !may_start(&self.cluster, now_ms()).await {
-                return Ok(now_ms() + START_MS);
+            if has_log && !try_claim_start(&self.cluster, now_ms()).await {
+                return Ok(now_ms() + START_GRACE_MS);
             }
-            let (sender, _unheard) = mpsc::channel(1);
-            let (name, progress) = (create::name(clock::timestamp()), Progress::new(sender));
-            let work = tokio::time::timeout(LIMIT, create::run(&self.cluster, &store, &name, &progress));
-            let work = async { work.await.unwrap_or(Err(Error::TooSlow)) };
-            if let Err(why) = self.bounded("create", &progress, work).await {
-                // What is left of it would count as one that is being made.
-                if let Err(left) = store.remove(&name).await {
-                    tracing::warn!(name, %left, "failed to delete the files of a failed backup");
+            let (sender, _receiver) = mpsc::channel(1);
+            let (name, progress) = (create::generate_name(clock::timestamp()), Progress::new(sender));
+            let work =
+                tokio::time::timeout(SCHEDULED_BACKUP_TIMEOUT, create::run(&self.cluster, &store, &name, &progress));
+            let work = async { work.await.unwrap_or(Err(Error::TimedOut)) };
+            if let Err(error) = self.run_exclusive("create", &progress, work).await {
+                // Leftover files would look like a backup in progress.
+                if let Err(cleanup_error) = store.delete_backup(&name).await {
+                    tracing::warn!(name, left = %cleanup_error, "failed to delete the files of a failed backup");
                 }
-                return Err(why);
+                return Err(error);
             }
-            (next_ms, own) = look().await?;
+            (next_ms, own_backups) = scan_location().await?;
         }
-        let (kept, outdated) = own.split_at(own.len().min(plan.keep.into()));
+        let (retained, outdated) = own_backups.split_at(own_backups.len().min(options.keep.into()));
         for backup in outdated {
-            store.remove(&backup.name).await?;
+            store.delete_backup(&backup.name).await?;
             tracing::info!(name = backup.name, "old backup deleted");
         }
-        if let Some(oldest) = kept.last().filter(|_| !outdated.is_empty()) {
-            log.prune(oldest.began_ms()).await?;
+        if let Some(oldest) = retained.last().filter(|_| !outdated.is_empty()) {
+            log.prune(oldest.started_ms()).await?;
         }
         Ok(next_ms)
     }
 
     /// Warns once about the backups of clusters that this one did not replace.
-    fn note_other_clusters(&self, backups: &[Manifest]) {
-        let known = self.cluster.known();
-        let is_other = |id: &&String| u128::from_str_radix(id, 16).is_ok_and(|id| !known.catalog.knows_cluster(id));
+    fn record_other_clusters(&self, backups: &[Manifest]) {
+        let snapshot = self.cluster.snapshot();
+        let is_other = |id: &&String| u128::from_str_radix(id, 16).is_ok_and(|id| !snapshot.catalog.knows_cluster(id));
         let others: BTreeSet<String> =
             backups.iter().map(|backup| &backup.cluster_id).filter(is_other).cloned().collect();
         if std::mem::replace(&mut self.status.lock().other_clusters, others.clone()) != others && !others.is_empty() {
@@ -176,80 +182,93 @@ impl Backups {
     }
 }
 
-/// Whether a backup of the cluster would have its data.
+/// Whether the cluster is ready and not waiting on a restore, so that a backup would be complete.
 fn has_data(catalog: &Catalog) -> bool {
-    can_answer(catalog) && catalog.restoring.is_none() && !catalog.awaits_restore()
+    can_serve(catalog) && catalog.restoring.is_none() && !catalog.awaits_restore()
 }
 
-/// Whether this router may start a backup: not if another one has just done so. In doubt it may, since one too many does no harm.
-async fn may_start(cluster: &SharedCluster, now_ms: u64) -> bool {
+/// Claims the right to start a backup. Returns false if another router has just claimed it, and true on errors, because
+/// an extra backup is harmless.
+async fn try_claim_start(cluster: &SharedCluster, now_ms: u64) -> bool {
     let Ok((version, (last_ms, _))) = cells::read::<(u64, u64)>(cluster, CellName::BackupStart).await else {
         return true;
     };
     // Without the random part, two writes of the same time would both succeed.
-    let own = (now_ms, rand::random::<u64>());
-    last_ms.abs_diff(now_ms) >= START_MS
-        && cells::replace(cluster, CellName::BackupStart, version, &own).await != Ok(false)
+    let claim = (now_ms, rand::random::<u64>());
+    last_ms.abs_diff(now_ms) >= START_GRACE_MS
+        && cells::compare_and_swap(cluster, CellName::BackupStart, version, &claim).await != Ok(false)
 }
 
-/// When the next backup is due: by the schedule after the last usable one was begun, or now if there is none. One that is being made
-/// counts too, whosever it is: only when it is complete does it say of which cluster.
-fn due(schedule: &Schedule, last_ms: Option<u64>, incomplete: &[String], now_ms: u64) -> u64 {
-    let being_made = incomplete.iter().filter_map(|name| began_ms(name)).max();
+/// Returns the first scheduled time after the last usable backup started, or now if there is none. A backup in progress
+/// postpones this regardless of its cluster, which is unknown until its manifest is written.
+fn next_due_ms(schedule: &Schedule, last_ms: Option<u64>, incomplete: &[String], now_ms: u64) -> u64 {
+    let in_progress = incomplete.iter().filter_map(|name| parse_start_ms(name)).max();
     match last_ms {
         Some(last_ms) => {
-            let being_made = being_made.filter(|began| began + LIMIT.as_millis() as u64 > now_ms);
-            after(schedule, being_made.map_or(last_ms, |began| began.max(last_ms)))
+            let in_progress =
+                in_progress.filter(|started| started + SCHEDULED_BACKUP_TIMEOUT.as_millis() as u64 > now_ms);
+            next_scheduled_ms(schedule, in_progress.map_or(last_ms, |started| started.max(last_ms)))
         }
-        None => being_made.map_or(now_ms, |began| now_ms.max(began + URGENT_WAIT_MS)),
+        None => in_progress.map_or(now_ms, |started| now_ms.max(started + URGENT_WAIT_MS)),
     }
 }
 
-/// The next time of the schedule, or never.
-fn after(schedule: &Schedule, ms: u64) -> u64 {
+/// Returns the first scheduled time after `ms`, or `u64::MAX` if there is none.
+fn next_scheduled_ms(schedule: &Schedule, ms: u64) -> u64 {
     schedule.next_after(ms).unwrap_or(u64::MAX)
 }
 
-/// When a backup of this name was begun, milliseconds since 1970.
-fn began_ms(name: &str) -> Option<u64> {
-    let began = DateTime::strptime("%Y%m%dT%H%M%SZ", name.get(..16)?).ok()?;
-    let began = began.to_zoned(TimeZone::UTC).ok()?.timestamp();
-    u64::try_from(began.as_millisecond()).ok()
+/// Parses the start time in a backup's name into Unix milliseconds.
+fn parse_start_ms(name: &str) -> Option<u64> {
+    let started = DateTime::strptime("%Y%m%dT%H%M%SZ", name.get(..16)?).ok()?;
+    let started = started.to_zoned(TimeZone::UTC).ok()?.timestamp();
+    u64::try_from(started.as_millisecond()).ok()
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::manifest::millis;
+    use super::super::manifest::parse_time_ms;
     use super::*;
 
     fn ms(text: &str) -> u64 {
-        millis(text).expect("a time")
+        parse_time_ms(text).expect("a time")
     }
 
     #[test]
-    fn a_backup_is_due_once_for_each_time_of_the_schedule() {
+    fn one_backup_is_due_per_scheduled_time() {
         let schedule = Schedule::parse("0 2 * * *", "UTC").expect("a schedule");
         let (now, last) = (ms("2026-12-20T02:00:30Z"), Some(ms("2026-12-19T02:00:01Z")));
-        assert_eq!(due(&schedule, last, &[], now), ms("2026-12-20T02:00:00Z"));
-        let begun = ["20261220T020005Z-0123abcd".to_owned()];
-        assert_eq!(due(&schedule, last, &begun, now), ms("2026-12-21T02:00:00Z"), "somebody is making it");
-        let later = now + LIMIT.as_millis() as u64;
-        assert_eq!(due(&schedule, last, &begun, later), ms("2026-12-20T02:00:00Z"), "it was interrupted");
+        assert_eq!(next_due_ms(&schedule, last, &[], now), ms("2026-12-20T02:00:00Z"));
+        let incomplete = ["20261220T020005Z-0123abcd".to_owned()];
+        assert_eq!(
+            next_due_ms(&schedule, last, &incomplete, now),
+            ms("2026-12-21T02:00:00Z"),
+            "a backup is in progress"
+        );
+        let later = now + SCHEDULED_BACKUP_TIMEOUT.as_millis() as u64;
+        assert_eq!(
+            next_due_ms(&schedule, last, &incomplete, later),
+            ms("2026-12-20T02:00:00Z"),
+            "the backup was interrupted"
+        );
     }
 
     #[tokio::test]
-    async fn only_one_of_the_routers_that_find_a_backup_due_starts_it() {
-        let (cluster, now) = (dnc_cluster::testing::Fake::upgraded().shared(), ms("2026-12-20T02:00:30Z"));
-        let (one, other) = tokio::join!(may_start(&cluster, now), may_start(&cluster, now));
-        assert!(one != other && !may_start(&cluster, now + 1_000).await);
-        assert!(may_start(&cluster, now + START_MS).await, "the first router may have died");
+    async fn only_one_router_claims_a_due_backup() {
+        let (cluster, now) = (dnc_cluster::testing::FakeCluster::upgraded().shared(), ms("2026-12-20T02:00:30Z"));
+        let (one, other) = tokio::join!(try_claim_start(&cluster, now), try_claim_start(&cluster, now));
+        assert!(one != other && !try_claim_start(&cluster, now + 1_000).await);
+        assert!(try_claim_start(&cluster, now + START_GRACE_MS).await, "the first router may have died");
     }
 
     #[test]
-    fn without_a_usable_backup_one_is_due_at_once_or_minutes_after_an_interrupted_one() {
+    fn first_backup_is_due_now_or_minutes_after_an_incomplete_one() {
         let schedule = Schedule::parse("0 2 * * *", "UTC").expect("a schedule");
         let now = ms("2026-12-20T02:00:30Z");
-        assert_eq!(due(&schedule, None, &[], now), now);
-        assert_eq!(due(&schedule, None, &["20261220T020005Z-0123abcd".to_owned()], now), ms("2026-12-20T02:05:05Z"));
+        assert_eq!(next_due_ms(&schedule, None, &[], now), now);
+        assert_eq!(
+            next_due_ms(&schedule, None, &["20261220T020005Z-0123abcd".to_owned()], now),
+            ms("2026-12-20T02:05:05Z")
+        );
     }
 }

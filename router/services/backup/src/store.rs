@@ -1,5 +1,7 @@
-//! Where backups are: a folder or a bucket, through OpenDAL. Each backup is a folder in it, each file is written under
-//! another name first and appears whole, and whatever is read or written is hashed on its way.
+//! Access to a backup location (a directory or an S3 bucket) through OpenDAL.
+//!
+//! Each backup is a subdirectory. A file is written under a temporary name and appears atomically. Data is hashed as it
+//! is read or written.
 
 mod directory;
 mod sink;
@@ -8,7 +10,7 @@ mod source;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use dnc_core::failure::Invalid;
+use dnc_core::failure::InvalidField;
 use dnc_keyring::Keyring;
 use dnc_remote::{Location, NOT_ALLOWED, RateLimit, SyncOptions, bucket, object_storage_cause as cause};
 use futures::{StreamExt, TryStreamExt};
@@ -16,138 +18,146 @@ use opendal::layers::TimeoutLayer;
 use opendal::options::ListOptions;
 use opendal::{ErrorKind, Operator};
 
-use self::directory::{data_folder, folder};
-pub use self::sink::Sink;
-pub use self::source::Source;
+use self::directory::{data_dir_conflict, fs_operator};
+pub use self::sink::FileSink;
+pub use self::source::FileSource;
 use super::error::Error;
 use super::manifest::{self, Manifest, is_backup_name};
 use super::progress::Progress;
 use super::schedule::BackupOptions;
 
-/// Bytes that are written, or read, at a time.
-const PIECE: usize = 1 << 20;
-/// Most backups that one place may hold.
+/// The unit of reads and writes.
+const CHUNK_BYTES: usize = 1 << 20;
+/// The most backups that one location may contain.
 const MAX_BACKUPS: usize = 10_000;
 /// The most files that are listed in one directory.
 const MAX_FILES: usize = 2_000_000;
-/// How long the place may take for one piece.
-const IDLE: Duration = Duration::from_secs(120);
+/// The time limit for one storage operation, such as writing a chunk.
+const IO_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// A place of backups.
+/// An open backup location.
 #[derive(Clone)]
-pub struct Store {
+pub struct BackupStore {
     operator: Operator,
-    /// The folder that it is, if it is one.
-    folder: Option<PathBuf>,
+    /// The root directory, or `None` for a bucket.
+    dir: Option<PathBuf>,
     keys: Keyring,
 }
 
-// === impl Store ===
+// === impl BackupStore ===
 
-impl Store {
-    /// Opens a place to read from: `file:///folder`, or `s3://bucket/path` with the environment's keys.
+impl BackupStore {
+    /// Opens a location for reading: `file:///directory`, or `s3://bucket/path` with credentials from the environment.
     pub async fn open(url: &str, options: &SyncOptions) -> Result<Self, Error> {
-        Self::at(url, None, options, false).await
+        Self::open_with(url, None, options, false).await
     }
 
-    /// Opens a place to write to.
-    pub async fn open_to_write(url: &str, options: &SyncOptions) -> Result<Self, Error> {
-        Self::at(url, None, options, true).await
+    /// Opens a location for writing. A directory must already exist.
+    pub async fn open_writable(url: &str, options: &SyncOptions) -> Result<Self, Error> {
+        Self::open_with(url, None, options, true).await
     }
 
-    async fn at(url: &str, key: Option<&str>, options: &SyncOptions, to_write: bool) -> Result<Self, Error> {
-        let bad = |why: &str| Error::Invalid(Invalid::new("place", why));
-        let place = Location::parse(url).map_err(|why| bad(&why.to_string()))?;
-        if !options.allows(&place) {
-            return Err(bad(NOT_ALLOWED));
+    async fn open_with(
+        url: &str,
+        credentials: Option<&str>,
+        options: &SyncOptions,
+        writable: bool,
+    ) -> Result<Self, Error> {
+        let invalid = |error: &str| Error::Invalid(InvalidField::new("place", error));
+        let location = Location::parse(url).map_err(|error| invalid(&error.to_string()))?;
+        if !options.allows(&location) {
+            return Err(invalid(NOT_ALLOWED));
         }
-        let (operator, folder) = match place.scheme() {
-            "s3" => (bucket(&place, key, options, &RateLimit::new(u16::MAX))?, None),
+        let (operator, dir) = match location.scheme() {
+            "s3" => (bucket(&location, credentials, options, &RateLimit::new(u16::MAX))?, None),
             "file" => {
-                let path =
-                    place.url().to_file_path().map_err(|()| bad("must be a directory on the router's machine"))?;
-                // What is not mounted must not be written to what is below.
-                if !tokio::fs::metadata(&path).await.is_ok_and(|found| found.is_dir()) {
-                    return Err(bad("the directory does not exist on the router's machine; create it first"));
+                let path = location
+                    .url()
+                    .to_file_path()
+                    .map_err(|()| invalid("must be a directory on the router's machine"))?;
+                // Never create the directory: if its volume is not mounted, the backup would go to the underlying disk.
+                if !tokio::fs::metadata(&path).await.is_ok_and(|metadata| metadata.is_dir()) {
+                    return Err(invalid("the directory does not exist on the router's machine; create it first"));
                 }
-                if to_write && let Some(why) = data_folder(path.clone()).await {
-                    return Err(bad(&why));
+                if writable && let Some(error) = data_dir_conflict(path.clone()).await {
+                    return Err(invalid(&error));
                 }
-                (folder(&path, to_write).map_err(|why| bad(&cause(&why)))?, Some(path))
+                (fs_operator(&path, writable).map_err(|error| invalid(&cause(&error)))?, Some(path))
             }
-            _ => return Err(bad("a backup location must be file:///directory or s3://bucket/path")),
+            _ => return Err(invalid("a backup location must be file:///directory or s3://bucket/path")),
         };
-        // Whatever is asked of it: a disk that is not there any more answers nothing, not even that.
-        let limits = TimeoutLayer::new().with_timeout(IDLE).with_io_timeout(IDLE);
-        Ok(Self { operator: operator.layer(limits), folder, keys: Keyring::default() })
+        // Every operation needs a timeout, because a disk that has disappeared may hang instead of returning an error.
+        let timeouts = TimeoutLayer::new().with_timeout(IO_TIMEOUT).with_io_timeout(IO_TIMEOUT);
+        Ok(Self { operator: operator.layer(timeouts), dir, keys: Keyring::default() })
     }
 
-    /// The same place, with the keys that files are sealed with. They are read each time, so that they can be changed.
+    /// Loads the encryption keys. The key file is read on every call, so that keys can be rotated.
     pub async fn with_keys(self, options: &BackupOptions) -> Result<Self, Error> {
         let file = options.key_file.clone();
-        let keys = tokio::task::spawn_blocking(move || Keyring::load(&file)).await.map_err(|_| Error::Stopping)??;
+        let keys =
+            tokio::task::spawn_blocking(move || Keyring::load(&file)).await.map_err(|_| Error::ShuttingDown)??;
         Ok(Self { keys, ..self })
     }
 
     /// Whether this is a directory, which must be opened again to notice that its disk is not mounted.
     pub fn is_directory(&self) -> bool {
-        self.folder.is_some()
+        self.dir.is_some()
     }
 
-    /// The name of the key that files are sealed with; empty if they are not.
-    pub fn sealing(&self) -> String {
+    /// The name of the key that encrypts new files. Empty if encryption is off.
+    pub fn encryption_key_name(&self) -> String {
         self.keys.first().map_or_else(String::new, |key| key.to_string())
     }
 
-    /// Refuses a backup that cannot be opened here.
+    /// Fails if the backup is encrypted with a key that is not loaded.
     pub fn check_key(&self, manifest: &Manifest) -> Result<(), Error> {
         let key = &manifest.encrypted_with;
-        if key.is_empty() || self.keys.has(key) { Ok(()) } else { Err(Error::NoKey(key.clone())) }
+        if key.is_empty() || self.keys.has(key) { Ok(()) } else { Err(Error::MissingKey(key.clone())) }
     }
 
-    /// The names of all backups, the newest first.
-    pub async fn names(&self) -> Result<Vec<String>, Error> {
-        let failed = |why| failed("list", "the backup location", &why);
-        let mut entries = self.operator.lister_options("/", ListOptions::default()).await.map_err(failed)?;
+    /// Lists the names of all backups, newest first.
+    pub async fn backup_names(&self) -> Result<Vec<String>, Error> {
+        let list_error = |error| store_error("list", "the backup location", &error);
+        let mut entries = self.operator.lister_options("/", ListOptions::default()).await.map_err(list_error)?;
         let mut names = Vec::new();
-        while let Some(entry) = entries.try_next().await.map_err(failed)? {
+        while let Some(entry) = entries.try_next().await.map_err(list_error)? {
             let name = entry.name().trim_end_matches('/');
             if entry.metadata().is_dir() && is_backup_name(name) {
                 if names.len() == MAX_BACKUPS {
-                    let why = format!("it contains more than {MAX_BACKUPS} backups");
-                    return Err(Error::Store { doing: "list", file: "the backup location".into(), why });
+                    let error = format!("it contains more than {MAX_BACKUPS} backups");
+                    return Err(Error::Store { action: "list", file: "the backup location".into(), reason: error });
                 }
                 names.push(name.to_owned());
             }
         }
-        names.sort_unstable_by(|one, other| other.cmp(one));
+        names.sort_unstable_by(|a, b| b.cmp(a));
         Ok(names)
     }
 
-    /// Whether there is anything of a backup of this name.
-    pub async fn has(&self, backup: &str) -> Result<bool, Error> {
+    /// Whether a backup with this name exists, even an incomplete one.
+    pub async fn has_backup(&self, backup: &str) -> Result<bool, Error> {
         let mut entries = self
             .operator
             .lister_options(&format!("{backup}/"), ListOptions::default())
             .await
-            .map_err(|why| failed("list", backup, &why))?;
+            .map_err(|error| store_error("list", backup, &error))?;
         match entries.next().await {
             None => Ok(false),
             Some(Ok(_)) => Ok(true),
-            Some(Err(why)) if why.kind() == ErrorKind::NotFound => Ok(false),
-            Some(Err(why)) => Err(failed("list", backup, &why)),
+            Some(Err(error)) if error.kind() == ErrorKind::NotFound => Ok(false),
+            Some(Err(error)) => Err(store_error("list", backup, &error)),
         }
     }
 
     /// The names of the files in a directory, sorted.
     pub async fn files(&self, directory: &str) -> Result<Vec<String>, Error> {
-        let failed = |why| failed("list", directory, &why);
+        let list_error = |error| store_error("list", directory, &error);
         let listing = self.operator.lister_options(&format!("{directory}/"), ListOptions::default()).await;
-        let (mut entries, mut names) = (listing.map_err(failed)?, Vec::new());
-        while let Some(entry) = entries.try_next().await.map_err(failed)? {
+        let (mut entries, mut names) = (listing.map_err(list_error)?, Vec::new());
+        while let Some(entry) = entries.try_next().await.map_err(list_error)? {
             if names.len() == MAX_FILES {
-                let why = format!("it contains more than {MAX_FILES} files");
-                return Err(Error::Store { doing: "list", file: directory.into(), why });
+                let error = format!("it contains more than {MAX_FILES} files");
+                return Err(Error::Store { action: "list", file: directory.into(), reason: error });
             }
             names.extend(entry.metadata().is_file().then(|| entry.name().to_owned()));
         }
@@ -158,59 +168,60 @@ impl Store {
     /// The size of a file, if it exists.
     pub async fn size(&self, path: &str) -> Result<Option<u64>, Error> {
         match self.operator.stat(path).await {
-            Ok(found) => Ok(Some(found.content_length())),
-            Err(why) if why.kind() == ErrorKind::NotFound => Ok(None),
-            Err(why) => Err(failed("read", path, &why)),
+            Ok(metadata) => Ok(Some(metadata.content_length())),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(store_error("read", path, &error)),
         }
     }
 
-    /// A small file that is never encrypted, such as a manifest, if it exists.
-    pub async fn plain(&self, directory: &str, file: &str) -> Result<Option<Vec<u8>>, Error> {
+    /// Reads a small file that is never encrypted, such as a manifest. Returns `None` if it does not exist.
+    pub async fn read_plaintext(&self, directory: &str, file: &str) -> Result<Option<Vec<u8>>, Error> {
         let path = format!("{directory}/{file}");
         let Some(size) = self.size(&path).await? else { return Ok(None) };
         if size > manifest::MAX_BYTES as u64 {
-            return Err(Error::damaged(file, "it exceeds the maximum size of a manifest"));
+            return Err(Error::corrupt(file, "it exceeds the maximum size of a manifest"));
         }
-        let read = self.operator.read(&path).await.map_err(|why| failed("read", &path, &why))?;
+        let read = self.operator.read(&path).await.map_err(|error| store_error("read", &path, &error))?;
         Ok(Some(read.to_vec()))
     }
 
     /// Writes a whole file, durably.
     pub async fn put(&self, directory: &str, file: &str, bytes: &[u8]) -> Result<(), Error> {
-        let (mut sink, progress) = (self.create(directory, file).await?, Progress::unheard());
-        for piece in bytes.chunks(PIECE) {
-            sink.write(piece, &progress).await?;
+        let (mut sink, progress) = (self.create(directory, file).await?, Progress::silent());
+        for chunk in bytes.chunks(CHUNK_BYTES) {
+            sink.write(chunk, &progress).await?;
         }
         sink.finish(&progress).await?;
-        self.settle(directory).await
+        self.sync_dir(directory).await
     }
 
     /// Deletes a file.
     pub async fn delete(&self, directory: &str, file: &str) -> Result<(), Error> {
-        self.operator.delete(&format!("{directory}/{file}")).await.map_err(|why| failed("delete", file, &why))
+        self.operator.delete(&format!("{directory}/{file}")).await.map_err(|error| store_error("delete", file, &error))
     }
 
-    /// Deletes a backup, complete or not. Its manifest goes first: without it there is none.
-    pub async fn remove(&self, backup: &str) -> Result<(), Error> {
-        let failed = |why| failed("delete", backup, &why);
-        let folder = format!("{backup}/");
-        self.operator.delete(&format!("{folder}{}", manifest::MANIFEST)).await.map_err(failed)?;
-        let mut files = self.operator.lister_options(&folder, ListOptions::default()).await.map_err(failed)?;
-        while let Some(file) = files.try_next().await.map_err(failed)? {
+    /// Deletes a backup, complete or not. The manifest is deleted first, so that a partly deleted backup never looks
+    /// complete.
+    pub async fn delete_backup(&self, backup: &str) -> Result<(), Error> {
+        let delete_error = |error| store_error("delete", backup, &error);
+        let dir = format!("{backup}/");
+        self.operator.delete(&format!("{dir}{}", manifest::MANIFEST_FILE)).await.map_err(delete_error)?;
+        let mut files = self.operator.lister_options(&dir, ListOptions::default()).await.map_err(delete_error)?;
+        while let Some(file) = files.try_next().await.map_err(delete_error)? {
             if file.metadata().is_file() {
-                self.operator.delete(file.path()).await.map_err(failed)?;
+                self.operator.delete(file.path()).await.map_err(delete_error)?;
             }
         }
-        self.operator.delete(&folder).await.map_err(failed)
+        self.operator.delete(&dir).await.map_err(delete_error)
     }
 }
 
-fn too_slow(file: &str) -> Error {
-    Error::Store { doing: "access", file: file.into(), why: "timed out".into() }
+fn timeout_error(file: &str) -> Error {
+    Error::Store { action: "access", file: file.into(), reason: "timed out".into() }
 }
 
-fn failed(doing: &'static str, file: &str, why: &opendal::Error) -> Error {
-    Error::Store { doing, file: file.into(), why: cause(why) }
+fn store_error(action: &'static str, file: &str, error: &opendal::Error) -> Error {
+    Error::Store { action, file: file.into(), reason: cause(error) }
 }
 
 #[cfg(test)]

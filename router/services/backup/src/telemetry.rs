@@ -1,14 +1,14 @@
-//! The metrics of backups.
+//! Backup metrics.
 
 use metrics::{counter, gauge};
 
-/// A backup was made, verified or restored, or was to be.
-pub fn backup(op: &'static str, done: bool) {
-    let outcome = if done { "done" } else { "failed" };
+/// Counts a finished create, verify or restore operation by outcome.
+pub fn backup_operation(op: &'static str, succeeded: bool) {
+    let outcome = if succeeded { "done" } else { "failed" };
     counter!("dnc_backups_total", "op" => op, "outcome" => outcome).increment(1);
 }
 
-/// The next backup by schedule is due at this time, milliseconds since 1970; if that has passed, there is none since.
+/// Sets when the next scheduled backup is due, in Unix milliseconds. A time in the past means that it is overdue.
 pub fn backup_due(ms: u64) {
     gauge!("dnc_backup_due_timestamp_seconds").set(ms as f64 / 1_000.0);
 }

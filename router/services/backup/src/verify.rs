@@ -1,34 +1,34 @@
-//! Backups listed, and compared with their checksums.
+//! Lists backups and verifies their checksums.
 
 use std::collections::BTreeSet;
 
-use dnc_core::failure::Invalid;
+use dnc_core::failure::InvalidField;
 use dnc_proto::v1;
 
 use super::change_log::ChangeLog;
 use super::error::Error;
-use super::manifest::{BadManifest, MANIFEST, Manifest, is_backup_name};
+use super::manifest::{MANIFEST_FILE, Manifest, ManifestError, is_backup_name};
 use super::progress::Progress;
-use super::store::Store;
+use super::store::BackupStore;
 
-/// All backups in a place, the newest first.
-pub async fn list(store: &Store) -> Result<v1::BackupList, Error> {
+/// Lists all backups in a location, newest first, and the recovery point of each change log.
+pub async fn list(store: &BackupStore) -> Result<v1::BackupList, Error> {
     let mut backups = Vec::new();
-    for name in store.names().await? {
-        let bare = |state: &str, problem: String| v1::Backup {
+    for name in store.backup_names().await? {
+        let without_manifest = |state: &str, problem: String| v1::Backup {
             name: name.clone(),
             state: state.into(),
             problem,
             ..v1::Backup::default()
         };
-        backups.push(match manifest(store, &name).await {
-            // What files it has does not belong in a list.
-            Ok(manifest) => v1::Backup { files: Vec::new(), ..manifest.shown() },
-            Err(Error::Incomplete(_)) => bare("incomplete", String::new()),
-            Err(why @ (Error::Damaged { .. } | Error::Format(_) | Error::Newer { .. })) => {
-                bare("damaged", why.to_string())
+        backups.push(match read_manifest(store, &name).await {
+            // Listings omit the per-file details.
+            Ok(manifest) => v1::Backup { files: Vec::new(), ..manifest.to_proto() },
+            Err(Error::Incomplete(_)) => without_manifest("incomplete", String::new()),
+            Err(error @ (Error::Corrupt { .. } | Error::Format(_) | Error::TooNew { .. })) => {
+                without_manifest("damaged", error.to_string())
             }
-            Err(why) => return Err(why),
+            Err(error) => return Err(error),
         });
     }
     let clusters: BTreeSet<&String> =
@@ -37,56 +37,57 @@ pub async fn list(store: &Store) -> Result<v1::BackupList, Error> {
     for cluster_id in clusters {
         change_logs.extend(ChangeLog::new(store, cluster_id).head().await?.map(|head| v1::ChangeLog {
             cluster_id: cluster_id.clone(),
-            complete_through: dnc_clock::time(head.recovery_point_ms()),
+            complete_through: dnc_clock::format_rfc3339(head.recovery_point_ms()),
         }));
     }
     Ok(v1::BackupList { backups, change_logs })
 }
 
 /// The manifests of all complete backups, newest first.
-pub async fn complete(store: &Store) -> Result<Vec<Manifest>, Error> {
-    Ok(survey(store).await?.0)
+pub async fn complete_backups(store: &BackupStore) -> Result<Vec<Manifest>, Error> {
+    Ok(scan_backups(store).await?.0)
 }
 
-/// The same, and the names of the incomplete backups.
-pub async fn survey(store: &Store) -> Result<(Vec<Manifest>, Vec<String>), Error> {
+/// Returns the manifests of the complete backups and the names of the incomplete ones, newest first. Skips corrupt and
+/// unsupported manifests.
+pub async fn scan_backups(store: &BackupStore) -> Result<(Vec<Manifest>, Vec<String>), Error> {
     let (mut complete, mut incomplete) = (Vec::new(), Vec::new());
-    for name in store.names().await? {
-        match manifest(store, &name).await {
+    for name in store.backup_names().await? {
+        match read_manifest(store, &name).await {
             Ok(manifest) => complete.push(manifest),
             Err(Error::Incomplete(_)) => incomplete.push(name),
-            Err(Error::Unknown(_) | Error::Damaged { .. } | Error::Format(_) | Error::Newer { .. }) => {}
-            Err(why) => return Err(why),
+            Err(Error::NotFound(_) | Error::Corrupt { .. } | Error::Format(_) | Error::TooNew { .. }) => {}
+            Err(error) => return Err(error),
         }
     }
     Ok((complete, incomplete))
 }
 
-/// A backup's manifest, if it is complete.
-pub async fn manifest(store: &Store, name: &str) -> Result<Manifest, Error> {
+/// Reads and validates a backup's manifest. Fails if the backup is missing or incomplete.
+pub async fn read_manifest(store: &BackupStore, name: &str) -> Result<Manifest, Error> {
     if !is_backup_name(name) {
-        let why = "must be a backup name: a time and 8 hexadecimal digits, such as 20261121T155000Z-0123abcd";
-        return Err(Invalid::new("name", why).into());
+        let error = "must be a backup name: a time and 8 hexadecimal digits, such as 20261121T155000Z-0123abcd";
+        return Err(InvalidField::new("name", error).into());
     }
-    match store.plain(name, MANIFEST).await? {
-        Some(bytes) => Manifest::decode(name, &bytes).map_err(|why| match why {
-            BadManifest::Format(format) => Error::Format(format),
-            BadManifest::Newer { software, level } => Error::Newer { software, level },
-            BadManifest::Damaged(why) => Error::damaged(MANIFEST, why),
+    match store.read_plaintext(name, MANIFEST_FILE).await? {
+        Some(bytes) => Manifest::decode(name, &bytes).map_err(|error| match error {
+            ManifestError::Format(format) => Error::Format(format),
+            ManifestError::TooNew { software, level } => Error::TooNew { software, level },
+            ManifestError::Corrupt(error) => Error::corrupt(MANIFEST_FILE, error),
         }),
-        None if store.has(name).await? => Err(Error::Incomplete(name.into())),
-        None => Err(Error::Unknown(name.into())),
+        None if store.has_backup(name).await? => Err(Error::Incomplete(name.into())),
+        None => Err(Error::NotFound(name.into())),
     }
 }
 
-/// Reads every file of a backup, to its end.
-pub async fn run(store: &Store, manifest: &Manifest, progress: &Progress) -> Result<(), Error> {
-    progress.total(manifest.bytes());
+/// Reads every file of a backup, and checks its size and hash against the manifest.
+pub async fn run(store: &BackupStore, manifest: &Manifest, progress: &Progress) -> Result<(), Error> {
+    progress.start_phase(manifest.total_bytes());
     for file in &manifest.files {
         progress.step("verifying", &file.name);
-        let mut source = store.stored(&manifest.name, file).await?;
-        while let Some(piece) = source.next().await? {
-            progress.advance(0, piece.len() as u64);
+        let mut source = store.read_raw(&manifest.name, file).await?;
+        while let Some(chunk) = source.next_chunk().await? {
+            progress.advance(0, chunk.len() as u64);
         }
     }
     Ok(())

@@ -1,6 +1,6 @@
 //! Errors of call logs and evidence.
 
-use dnc_core::failure::{Failure, Invalid, Kind};
+use dnc_core::failure::{Failure, FailureKind, InvalidField};
 use dnc_diagnostic::{Diagnose, Diagnostic, Reason, reason};
 
 /// Why a call log was not imported, or evidence was not produced.
@@ -8,32 +8,32 @@ use dnc_diagnostic::{Diagnose, Diagnostic, Reason, reason};
 pub enum Error {
     /// A field is invalid.
     #[error(transparent)]
-    Invalid(#[from] Invalid),
+    Invalid(#[from] InvalidField),
     /// The audit log cannot be read or written.
     #[error(transparent)]
     Audit(#[from] dnc_audit::Error),
     /// The range has too many records for one evidence file.
     #[error("the range has more than {0} calls and related records; request a shorter range")]
-    TooMany(usize),
+    TooManyRecords(usize),
     /// A call log cannot be read.
     #[error("{0}")]
     File(Diagnostic),
 }
 
 impl Failure for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FailureKind {
         match self {
-            Error::Invalid(_) | Error::File(_) => Kind::Invalid,
-            Error::Audit(why) => why.kind(),
-            Error::TooMany(_) => Kind::Precondition,
+            Error::Invalid(_) | Error::File(_) => FailureKind::Invalid,
+            Error::Audit(error) => error.kind(),
+            Error::TooManyRecords(_) => FailureKind::Precondition,
         }
     }
 
-    fn invalid(&self) -> Option<&Invalid> {
+    fn invalid_field(&self) -> Option<&InvalidField> {
         match self {
-            Error::Invalid(why) => Some(why),
-            Error::Audit(why) => why.invalid(),
-            Error::TooMany(_) | Error::File(_) => None,
+            Error::Invalid(error) => Some(error),
+            Error::Audit(error) => error.invalid_field(),
+            Error::TooManyRecords(_) | Error::File(_) => None,
         }
     }
 }
@@ -41,10 +41,10 @@ impl Failure for Error {
 impl Diagnose for Error {
     fn reason(&self) -> Reason {
         match self {
-            Self::Invalid(why) => why.reason(),
-            Self::Audit(why) => why.reason(),
-            Self::TooMany(limit) => reason!("range_too_large", limit),
-            Self::File(why) => why.reason(),
+            Self::Invalid(error) => error.reason(),
+            Self::Audit(error) => error.reason(),
+            Self::TooManyRecords(limit) => reason!("range_too_large", limit),
+            Self::File(error) => error.reason(),
         }
     }
 }

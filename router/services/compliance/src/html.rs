@@ -1,24 +1,25 @@
-//! What the printable pages in `templates/` share. The templates escape every value, and load nothing.
+//! Types and helpers shared by the printable pages in `templates/`. The templates escape every value, and load no
+//! external resources.
 
 use dnc_core::digits::thousands;
 
-/// Statuses that stand out, also in black and white.
+/// Status labels that stand out even when printed in black and white.
 pub const NOT_MET: &str = "NOT MET";
 pub const UNDETERMINED: &str = "cannot be determined";
 
 /// One table of a page.
 pub struct Table {
-    /// What it is about.
+    /// The heading above the table.
     pub title: &'static str,
-    /// Its columns.
+    /// The column headers.
     pub head: &'static [&'static str],
-    /// Its rows; there is one at least.
+    /// The cells, by row. There is at least one row.
     pub rows: Vec<Vec<String>>,
 }
 
 /// The box at the top of a page.
 pub struct Summary {
-    /// `bad`, `doubt` or empty.
+    /// The CSS class: `bad`, `doubt` or empty.
     pub class: &'static str,
     pub lines: Vec<String>,
 }
@@ -36,7 +37,7 @@ pub fn is_time(cell: &str) -> bool {
     cell.parse::<jiff::Timestamp>().is_ok() || cell.parse::<jiff::civil::Date>().is_ok()
 }
 
-/// The sentence that sums up some calls.
+/// Formats the call totals for a page's summary.
 pub fn call_counts(calls: u64, violations: u64, undetermined: u64) -> String {
     let [calls, violations, undetermined, clear] =
         [calls, violations, undetermined, calls - violations - undetermined].map(thousands);
@@ -46,7 +47,7 @@ pub fn call_counts(calls: u64, violations: u64, undetermined: u64) -> String {
 }
 
 /// A reason for LISTED or a cause of UNKNOWN, as a clause about the number.
-pub fn reason(name: &str) -> &str {
+pub fn describe_reason(name: &str) -> &str {
     match name {
         "consumer_opt_out" => "the consumer had asked not to be called",
         "internal_suppression" => "the company had put it on its internal DNC list",

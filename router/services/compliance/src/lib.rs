@@ -1,7 +1,8 @@
-//! What the audit log shows about calls: reported calls and their verdicts ([`calls`]), the compliance report ([`report`]), and the
-//! evidence for one number ([`evidence`]).
+//! Call compliance, based on the audit log: reported calls and their verdicts ([`calls`]), the compliance report
+//! ([`report`]), and the evidence for one number ([`evidence`]).
 //!
-//! It stores nothing outside the audit log. `report/findings.rs` decides what a violation is. Start at [`Compliance`].
+//! This crate stores nothing outside the audit log. `report/findings.rs` defines what counts as a violation. Start at
+//! [`Compliance`].
 
 mod api;
 mod calls;

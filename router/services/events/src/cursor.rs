@@ -1,56 +1,61 @@
-//! How far somebody has read each feed, as a text that any router of the cluster takes. Pure.
+//! Encodes and decodes cursors. A cursor is an opaque string with a subscriber's position in each event feed, valid on
+//! any router of the cluster.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use dnc_core::catalog::Catalog;
-use dnc_core::failure::Invalid;
+use dnc_core::failure::InvalidField;
 use prost::encoding::{decode_varint, encode_varint};
 
 use crate::Error;
 use crate::feeds::Feed;
 
-/// What a cursor begins with.
-const FORM: u64 = 1;
+/// The first varint of every cursor.
+const FORMAT_VERSION: u64 = 1;
 
-/// A place in a feed. A shard that was recovered without its majority counts anew from some place on, so its generation is part of it.
+/// A position in a feed. It includes the shard's generation, because a shard that was recovered without a quorum reuses
+/// sequence numbers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
+pub struct EventPosition {
     pub generation: u64,
-    /// Events before it; in the catalog, twice its revision.
+    /// The number of events before this position. In the feed of list syncs, twice the catalog revision.
     pub after: u64,
 }
 
-/// As much of the cluster's id as tells it from others.
-pub fn tag(catalog: &Catalog) -> u64 {
-    catalog.founding.as_ref().map_or(0, |founding| (founding.cluster & 0xffff_ffff) as u64)
+/// Returns the low 32 bits of the cluster ID, which are enough to detect a cursor from another cluster.
+pub fn cluster_tag(catalog: &Catalog) -> u64 {
+    catalog.bootstrap.as_ref().map_or(0, |config| (config.cluster & 0xffff_ffff) as u64)
 }
 
-/// The cursor of one place in each feed.
-pub fn write(tag: u64, places: impl IntoIterator<Item = Place>) -> String {
+/// Encodes one position per feed, in the order of [`Feed::all`].
+pub fn encode(tag: u64, positions: impl IntoIterator<Item = EventPosition>) -> String {
     let mut bytes = Vec::with_capacity(96);
-    let numbers = places.into_iter().flat_map(|place| [place.generation, place.after]);
-    [FORM, tag].into_iter().chain(numbers).for_each(|number| encode_varint(number, &mut bytes));
+    let numbers = positions.into_iter().flat_map(|position| [position.generation, position.after]);
+    [FORMAT_VERSION, tag].into_iter().chain(numbers).for_each(|number| encode_varint(number, &mut bytes));
     URL_SAFE_NO_PAD.encode(bytes)
 }
 
-/// The cursor before all events of a cluster.
-pub fn beginning(catalog: &Catalog) -> String {
-    write(tag(catalog), Feed::all(catalog).map(|feed| Place { generation: feed.generation(catalog), after: 0 }))
+/// Returns the cursor that precedes all events of the cluster.
+pub fn earliest(catalog: &Catalog) -> String {
+    encode(
+        cluster_tag(catalog),
+        Feed::all(catalog).map(|feed| EventPosition { generation: feed.generation(catalog), after: 0 }),
+    )
 }
 
-/// The places of a cursor.
-pub fn read(text: &str, catalog: &Catalog) -> Result<Vec<Place>, Error> {
-    let bad = || Invalid::new("cursor", "must be the complete cursor of an event");
-    let bytes = URL_SAFE_NO_PAD.decode(text).map_err(|_| bad())?;
+/// Decodes a cursor into one position per feed. Fails if it is malformed or from another cluster.
+pub fn decode(text: &str, catalog: &Catalog) -> Result<Vec<EventPosition>, Error> {
+    let invalid = || InvalidField::new("cursor", "must be the complete cursor of an event");
+    let bytes = URL_SAFE_NO_PAD.decode(text).map_err(|_| invalid())?;
     let (mut rest, mut numbers) = (bytes.as_slice(), Vec::new());
     while !rest.is_empty() {
-        numbers.push(decode_varint(&mut rest).map_err(|_| bad())?);
+        numbers.push(decode_varint(&mut rest).map_err(|_| invalid())?);
     }
     match numbers.as_chunks() {
-        ([[FORM, of], _, ..], []) if *of != tag(catalog) => Err(Error::OtherCluster),
-        ([[FORM, _], places @ ..], []) if places.len() == Feed::all(catalog).count() => {
-            Ok(places.iter().map(|&[generation, after]| Place { generation, after }).collect())
+        ([[FORMAT_VERSION, cursor_tag], _, ..], []) if *cursor_tag != cluster_tag(catalog) => Err(Error::OtherCluster),
+        ([[FORMAT_VERSION, _], positions @ ..], []) if positions.len() == Feed::all(catalog).count() => {
+            Ok(positions.iter().map(|&[generation, after]| EventPosition { generation, after }).collect())
         }
-        _ => Err(bad().into()),
+        _ => Err(invalid().into()),
     }
 }

@@ -1,59 +1,59 @@
-//! Why there is no subscription, or a webhook is not changed or not taken.
+//! The error type of the event service.
 
-use dnc_cluster::decide::ChangeError;
-use dnc_core::failure::{Failure, Invalid, Kind};
+use dnc_cluster::commit::ChangeError;
+use dnc_core::failure::{Failure, FailureKind, InvalidField};
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_keyring::secrets::SecretError;
 use dnc_optouts::suppress;
 
-/// What has gone wrong.
+/// A failure to subscribe, to manage a webhook or review, or to process an inbound message.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A field is wrong.
+    /// A request field is invalid.
     #[error(transparent)]
-    Invalid(#[from] Invalid),
-    /// Events that the key may not have.
+    Invalid(#[from] InvalidField),
+    /// The API key lacks permission for a requested event type.
     #[error("check and violation events require the compliance:read permission")]
-    NotTheirs,
-    /// Its places mean nothing here.
+    PermissionDenied,
+    /// The cursor's positions refer to another cluster's feeds.
     #[error(
         "this cursor is from another cluster, or from before a restore; subscribe without it, then export the \
          opt-outs again"
     )]
     OtherCluster,
-    /// Too many subscribers.
+    /// The router's or the tenant's subscriber limit is reached.
     #[error("this router has reached its subscriber limit, in total or for this tenant; use another router")]
-    Full,
-    /// Too many inbound messages.
+    TooManySubscribers,
+    /// The tenant has too many inbound messages in progress.
     #[error("too many inbound messages for this tenant are in progress; retry shortly")]
     Busy,
-    /// It is not known where the feeds end.
+    /// The catalog or the end positions of the event feeds are not available yet.
     #[error("this router has not loaded the catalog yet, or a shard is not responding; retry shortly")]
     NotReady,
-    /// A request that its provider has not signed, or one to no webhook: a stranger is not told which.
+    /// The signature is invalid, or the webhook does not exist. An unauthenticated client must not learn which.
     #[error("no inbound webhook has this name, or the request is not signed with its secret")]
     NotSigned,
-    /// Bandwidth sends its password only after this response.
+    /// A Basic auth challenge. The provider Bandwidth sends its password only after this response.
     #[error("no inbound webhook has this name, or the request is not signed with its secret")]
     NeedsPassword,
     /// The customer's own URL did not accept a forwarded request.
     #[error("any opt-out is recorded, but forwarding the request failed: {0}")]
     NotForwarded(String),
-    /// There is nothing to resolve.
+    /// No matching text reply is waiting for a review.
     #[error("this number has no such reply waiting for a review")]
-    NoReview,
-    /// A secret cannot be kept or opened.
+    ReviewNotFound,
+    /// A webhook secret cannot be encrypted or decrypted.
     #[error("webhook secret: {0}")]
     Secret(#[from] SecretError),
     /// An inbound message cannot be verified. The provider must send it again, or its opt-out is lost.
     #[error(
         "this router cannot decrypt the webhook's secret, so the request cannot be verified; check its secret_key_file"
     )]
-    NoSecret,
-    /// The catalog was not changed.
+    SecretUnavailable,
+    /// A catalog change failed.
     #[error(transparent)]
     Change(#[from] ChangeError),
-    /// A STOP has not become an opt-out.
+    /// An opt-out operation failed, such as recording a STOP message.
     #[error(transparent)]
     OptOut(#[from] suppress::Error),
 }
@@ -61,46 +61,46 @@ pub enum Error {
 // === impl Failure for Error ===
 
 impl Failure for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FailureKind {
         match self {
-            Error::Invalid(_) => Kind::Invalid,
-            Error::NotTheirs => Kind::Forbidden,
-            Error::OtherCluster | Error::Secret(_) => Kind::Precondition,
-            Error::Full | Error::Busy => Kind::Exhausted,
-            Error::NotReady | Error::NotForwarded(_) | Error::NoSecret => Kind::Unavailable,
-            Error::NoReview => Kind::NotFound,
-            Error::NotSigned | Error::NeedsPassword => Kind::Unauthenticated,
-            Error::Change(why) => why.kind(),
-            Error::OptOut(why) => why.kind(),
+            Error::Invalid(_) => FailureKind::Invalid,
+            Error::PermissionDenied => FailureKind::Forbidden,
+            Error::OtherCluster | Error::Secret(_) => FailureKind::Precondition,
+            Error::TooManySubscribers | Error::Busy => FailureKind::Exhausted,
+            Error::NotReady | Error::NotForwarded(_) | Error::SecretUnavailable => FailureKind::Unavailable,
+            Error::ReviewNotFound => FailureKind::NotFound,
+            Error::NotSigned | Error::NeedsPassword => FailureKind::Unauthenticated,
+            Error::Change(error) => error.kind(),
+            Error::OptOut(error) => error.kind(),
         }
     }
 
-    fn invalid(&self) -> Option<&Invalid> {
-        if let Error::Invalid(why) = self { Some(why) } else { None }
+    fn invalid_field(&self) -> Option<&InvalidField> {
+        if let Error::Invalid(error) = self { Some(error) } else { None }
     }
 }
 
-impl From<dnc_core::catalog::Refusal> for Error {
-    fn from(why: dnc_core::catalog::Refusal) -> Error {
-        ChangeError::Refused(why).into()
+impl From<dnc_core::catalog::CatalogRejection> for Error {
+    fn from(rejection: dnc_core::catalog::CatalogRejection) -> Error {
+        ChangeError::Rejected(rejection).into()
     }
 }
 
 impl Diagnose for Error {
     fn reason(&self) -> Reason {
         match self {
-            Self::Invalid(why) => why.reason(),
-            Self::NotTheirs => reason!("permission_denied"),
+            Self::Invalid(error) => error.reason(),
+            Self::PermissionDenied => reason!("permission_denied"),
             Self::OtherCluster => reason!("cursor_of_other_cluster"),
-            Self::Full => reason!("too_many_subscribers"),
+            Self::TooManySubscribers => reason!("too_many_subscribers"),
             Self::Busy => reason!("rate_limited"),
             Self::NotReady => reason!("not_ready"),
             Self::NotSigned | Self::NeedsPassword => reason!("invalid_signature"),
             Self::NotForwarded(..) => reason!("forwarding_failed"),
-            Self::NoReview => reason!("review_not_found"),
-            Self::Secret(..) | Self::NoSecret => reason!("secret_unavailable"),
-            Self::Change(why) => why.reason(),
-            Self::OptOut(why) => why.reason(),
+            Self::ReviewNotFound => reason!("review_not_found"),
+            Self::Secret(..) | Self::SecretUnavailable => reason!("secret_unavailable"),
+            Self::Change(error) => error.reason(),
+            Self::OptOut(error) => error.reason(),
         }
     }
 }

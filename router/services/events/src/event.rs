@@ -1,8 +1,8 @@
-//! Events, and what they look like as CloudEvents 1.0.
+//! Event types, and their serialization as CloudEvents 1.0.
 
 use std::sync::Arc;
 
-use dnc_clock::{now_ms, time};
+use dnc_clock::{format_rfc3339, now_ms};
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::registry::RegistryKind;
@@ -13,7 +13,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 /// The type of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum EventKind {
     Suppressed,
     Released,
     Check,
@@ -22,13 +22,13 @@ pub enum Kind {
     ProviderStatus,
     ListExpiring,
     ReviewNeeded,
-    /// Events are missing. It is sent whatever the filter.
+    /// Some events were lost. Sent regardless of the subscriber's filter.
     Gap,
-    /// Something about the stream itself, by its type.
+    /// A control event of the stream itself, with its CloudEvents type.
     Stream(&'static str),
 }
 
-/// How much an event matters.
+/// The importance of an event, which subscribers can filter by.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Severity {
     Low,
@@ -37,35 +37,35 @@ pub enum Severity {
     Critical,
 }
 
-/// What events that are alike have in common.
+/// The fields that similar events share, such as the opt-outs of one batch.
 #[derive(Debug)]
-pub struct About {
-    pub kind: Kind,
-    /// None for what concerns all tenants.
+pub struct EventDetails {
+    pub kind: EventKind,
+    /// `None` if the event applies to all tenants.
     pub tenant: Option<TenantId>,
     pub severity: Severity,
-    /// The registries of lists that it is about.
+    /// The name and kind of each list registry that the event concerns.
     pub providers: Vec<(String, RegistryKind)>,
     pub at_ms: u64,
-    /// A JSON object.
+    /// The CloudEvent's `data`. Always a JSON object.
     pub data: Value,
 }
 
-/// One event.
+/// An event, independent of any subscriber. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Event {
-    pub about: Arc<About>,
+    pub details: Arc<EventDetails>,
     pub number: Option<PhoneNumber>,
-    /// Names what it is about: an opt-out, a sync, a violation.
+    /// Identifies the opt-out, sync or violation. The event ID is derived from it.
     pub key: u128,
 }
 
-/// An event on its way to somebody.
+/// An event addressed to one subscriber or webhook.
 #[derive(Clone, Debug)]
 pub struct Message {
     pub(crate) event: Event,
     pub(crate) source: Arc<str>,
-    /// Where to go on behind it; empty if the subscription has no place yet.
+    /// Where to resume after this event. Empty if the subscription has no position yet.
     pub cursor: String,
 }
 
@@ -96,39 +96,39 @@ struct Data<'a> {
     rest: &'a Value,
 }
 
-// === impl Kind ===
+// === impl EventKind ===
 
-impl Kind {
-    /// Those that can be asked for.
-    pub const ALL: [Kind; 8] = [
-        Kind::Suppressed,
-        Kind::Released,
-        Kind::Check,
-        Kind::Synced,
-        Kind::Violation,
-        Kind::ProviderStatus,
-        Kind::ListExpiring,
-        Kind::ReviewNeeded,
+impl EventKind {
+    /// The types that a filter can request.
+    pub const ALL: [EventKind; 8] = [
+        EventKind::Suppressed,
+        EventKind::Released,
+        EventKind::Check,
+        EventKind::Synced,
+        EventKind::Violation,
+        EventKind::ProviderStatus,
+        EventKind::ListExpiring,
+        EventKind::ReviewNeeded,
     ];
 
     pub fn as_str(self) -> &'static str {
         match self {
-            Kind::Suppressed => "dnc.number.suppressed",
-            Kind::Released => "dnc.number.released",
-            Kind::Check => "dnc.check.performed",
-            Kind::Synced => "dnc.list.synced",
-            Kind::Violation => "dnc.compliance.violation",
-            Kind::ProviderStatus => "dnc.provider.status",
-            Kind::ListExpiring => "dnc.list.expiring",
-            Kind::ReviewNeeded => "dnc.review.needed",
-            Kind::Gap => "dnc.stream.gap",
-            Kind::Stream(name) => name,
+            EventKind::Suppressed => "dnc.number.suppressed",
+            EventKind::Released => "dnc.number.released",
+            EventKind::Check => "dnc.check.performed",
+            EventKind::Synced => "dnc.list.synced",
+            EventKind::Violation => "dnc.compliance.violation",
+            EventKind::ProviderStatus => "dnc.provider.status",
+            EventKind::ListExpiring => "dnc.list.expiring",
+            EventKind::ReviewNeeded => "dnc.review.needed",
+            EventKind::Gap => "dnc.stream.gap",
+            EventKind::Stream(name) => name,
         }
     }
 
-    /// Whether it tells whom somebody wants to call.
-    pub fn is_of_calls(self) -> bool {
-        matches!(self, Kind::Check | Kind::Violation)
+    /// Whether events of this type reveal which numbers a tenant intends to call.
+    pub fn reveals_calls(self) -> bool {
+        matches!(self, EventKind::Check | EventKind::Violation)
     }
 }
 
@@ -150,71 +150,73 @@ impl Severity {
 // === impl Event ===
 
 impl Event {
-    /// One that is about no number, no list and no tenant, and that happens now.
-    pub fn now(kind: Kind, severity: Severity, data: Value) -> Event {
-        let about = About { kind, tenant: None, severity, providers: Vec::new(), at_ms: now_ms(), data };
-        Event { about: Arc::new(about), number: None, key: rand::random() }
+    /// Creates an event at the current time, with no phone number, list or tenant.
+    pub fn now(kind: EventKind, severity: Severity, data: Value) -> Event {
+        let details = EventDetails { kind, tenant: None, severity, providers: Vec::new(), at_ms: now_ms(), data };
+        Event { details: Arc::new(details), number: None, key: rand::random() }
     }
 
-    /// Whether a tenant is told of it.
-    pub fn is_for(&self, tenant: TenantId) -> bool {
-        self.about.tenant.is_none_or(|own| own == tenant)
+    /// Whether `tenant` may receive this event.
+    pub fn is_visible_to(&self, tenant: TenantId) -> bool {
+        self.details.tenant.is_none_or(|owner| owner == tenant)
     }
 }
 
 // === impl Message ===
 
 impl Message {
-    /// The same from every router, and each time that it comes.
+    /// The event ID, which is the same on every router and on every redelivery.
     pub fn id(&self) -> String {
         let mut hash = Xxh3::new();
         hash.update(&self.event.key.to_be_bytes());
         hash.update(&self.event.number.map_or(0, PhoneNumber::to_u64).to_be_bytes());
         hash.update(self.kind().as_bytes());
-        // A receiver that has lost an opt-out may still remember its event.
-        if let Some(resync) = self.event.about.data["resync"].as_str() {
+        // Give resync events new IDs. A receiver that lost an opt-out may still remember its event ID and drop it as a
+        // duplicate.
+        if let Some(resync) = self.event.details.data["resync"].as_str() {
             hash.update(resync.as_bytes());
         }
         RequestId(hash.digest128()).to_string()
     }
 
-    /// Its type.
+    /// The CloudEvents type, such as `dnc.number.suppressed`.
     pub fn kind(&self) -> &'static str {
-        self.event.about.kind.as_str()
+        self.event.details.kind.as_str()
     }
 
-    /// As a CloudEvent.
+    /// Serializes the message as a CloudEvent.
     pub fn json(&self) -> String {
-        self.written(false)
+        self.encode_json(false)
     }
 
-    /// The same with `phone_number` beside `type`, where clients of the first specification look. CloudEvents allow no such name.
-    pub fn loose_json(&self) -> String {
-        self.written(true)
+    /// Like [`Self::json`], plus a top-level `phone_number` for clients of the original API specification. That is not
+    /// a valid CloudEvents attribute name.
+    pub fn compat_json(&self) -> String {
+        self.encode_json(true)
     }
 
-    fn written(&self, is_loose: bool) -> String {
-        let Event { about, number, key } = &self.event;
+    fn encode_json(&self, is_compat: bool) -> String {
+        let Event { details, number, key } = &self.event;
         let number = number.map(PhoneNumber::text);
         let subject = number.as_ref().map(|text| text.as_str());
-        let is_opt_out = matches!(about.kind, Kind::Suppressed | Kind::Released | Kind::ReviewNeeded);
+        let is_opt_out = matches!(details.kind, EventKind::Suppressed | EventKind::Released | EventKind::ReviewNeeded);
         let event = CloudEvent {
             specversion: "1.0",
             id: self.id(),
             source: &self.source,
             r#type: self.kind(),
-            time: time(about.at_ms),
+            time: format_rfc3339(details.at_ms),
             subject,
-            phone_number: subject.filter(|_| is_loose),
-            severity: about.severity.as_str(),
+            phone_number: subject.filter(|_| is_compat),
+            severity: details.severity.as_str(),
             cursor: &self.cursor,
             data: Data {
                 phone_number: subject,
                 suppression_id: is_opt_out.then(|| RequestId(*key).to_string()),
-                rest: &about.data,
+                rest: &details.data,
             },
         };
-        serde_json::to_string(&event).expect("texts and numbers are JSON")
+        serde_json::to_string(&event).expect("an event should serialize to JSON")
     }
 }
 

@@ -1,116 +1,127 @@
-//! Which events somebody wants. Pure.
+//! Parses and evaluates the event filters of subscribers and webhooks.
 
-use dnc_core::failure::Invalid;
-use dnc_core::registry::{MAX_NAME, RegistryKind};
+use dnc_core::failure::InvalidField;
+use dnc_core::registry::{MAX_NAME_LEN, RegistryKind};
 use dnc_proto::v1;
 use regex::bytes::{RegexSet, RegexSetBuilder};
 
 use crate::Error;
-use crate::event::{Event, Kind, Severity};
+use crate::event::{Event, EventKind, Severity};
 
-/// Most entries of each list, and the longest pattern.
+/// The limit for each list in a filter.
 const MAX_ENTRIES: usize = 16;
-const MAX_PATTERN: usize = 128;
-/// Memory for the patterns of one filter, and again for matching them.
-const PATTERN_BYTES: usize = 64 << 10;
+const MAX_PATTERN_BYTES: usize = 128;
+/// Applies separately to one filter's compiled patterns and to their DFA cache.
+const MAX_REGEX_MEMORY_BYTES: usize = 64 << 10;
 
-/// A filter that was read. The default takes nothing.
+/// A validated event filter. The default selects no event type.
 #[derive(Debug, Default)]
 pub struct Filter {
-    kinds: Vec<Kind>,
-    /// Patterns that only say how a number begins: most do, and so take no memory.
+    kinds: Vec<EventKind>,
+    /// Patterns that are plain number prefixes. Most are, and so need no memory for a compiled regex.
     prefixes: Vec<String>,
     patterns: Option<RegexSet>,
     providers: Vec<String>,
     severities: Vec<Severity>,
 }
 
-/// How numbers begin, if a pattern says no more than that.
-fn prefix(pattern: &str) -> Option<String> {
+/// Returns the literal number prefix if `pattern` is nothing more than that.
+fn literal_prefix(pattern: &str) -> Option<String> {
     let digits = pattern.strip_prefix(r"^\+")?;
     let digits = digits.strip_suffix(".*").unwrap_or(digits);
     digits.bytes().all(|digit| digit.is_ascii_digit()).then(|| format!("+{digits}"))
 }
 
-/// What each of some words names.
-fn named<T: Copy>(
+/// Maps each name to one of `variants`, ignoring case.
+fn parse_names<T: Copy>(
     field: &'static str,
-    words: &[String],
-    all: &[T],
-    word: fn(T) -> &'static str,
-) -> Result<Vec<T>, Invalid> {
+    names: &[String],
+    variants: &[T],
+    name_of: fn(T) -> &'static str,
+) -> Result<Vec<T>, InvalidField> {
     let unknown = || {
-        Invalid::new(
+        InvalidField::new(
             field,
-            format!("each must be one of {}", all.iter().map(|one| word(*one)).collect::<Vec<_>>().join(", ")),
+            format!(
+                "each must be one of {}",
+                variants.iter().map(|variant| name_of(*variant)).collect::<Vec<_>>().join(", ")
+            ),
         )
     };
-    let find =
-        |given: &String| all.iter().copied().find(|one| word(*one).eq_ignore_ascii_case(given)).ok_or_else(unknown);
-    words.iter().map(find).collect()
+    let find = |given: &String| {
+        variants.iter().copied().find(|variant| name_of(*variant).eq_ignore_ascii_case(given)).ok_or_else(unknown)
+    };
+    names.iter().map(find).collect()
 }
 
 // === impl Filter ===
 
 impl Filter {
-    /// Reads a request of somebody who may see checks and violations, or may not.
-    pub fn read(asked: &v1::EventFilter, may_see_calls: bool) -> Result<Filter, Error> {
-        let v1::EventFilter { event_types, phone_patterns, providers, severities } = asked;
-        for (field, words, longest) in [
-            ("event_types", event_types, MAX_NAME),
-            ("phone_patterns", phone_patterns, MAX_PATTERN),
-            ("providers", providers, MAX_NAME),
-            ("severities", severities, MAX_NAME),
+    /// Validates a requested filter. `may_see_calls` is whether the client may receive check and violation events.
+    pub fn parse(request: &v1::EventFilter, may_see_calls: bool) -> Result<Filter, Error> {
+        let v1::EventFilter { event_types, phone_patterns, providers, severities } = request;
+        for (field, values, max_len) in [
+            ("event_types", event_types, MAX_NAME_LEN),
+            ("phone_patterns", phone_patterns, MAX_PATTERN_BYTES),
+            ("providers", providers, MAX_NAME_LEN),
+            ("severities", severities, MAX_NAME_LEN),
         ] {
-            if words.len() > MAX_ENTRIES {
-                return Err(Invalid::new(field, format!("must have at most {MAX_ENTRIES} entries")).into());
+            if values.len() > MAX_ENTRIES {
+                return Err(InvalidField::new(field, format!("must have at most {MAX_ENTRIES} entries")).into());
             }
-            words.iter().try_for_each(|word| Invalid::require(field, word, longest))?;
+            values.iter().try_for_each(|value| InvalidField::require(field, value, max_len))?;
         }
-        let may_have = |kind: &Kind| may_see_calls || !kind.is_of_calls();
-        let kinds = match named("event_types", event_types, &Kind::ALL, Kind::as_str)? {
+        let is_allowed = |kind: &EventKind| may_see_calls || !kind.reveals_calls();
+        let kinds = match parse_names("event_types", event_types, &EventKind::ALL, EventKind::as_str)? {
             none if none.is_empty() => {
-                Kind::ALL.into_iter().filter(|kind| *kind != Kind::Check && may_have(kind)).collect()
+                EventKind::ALL.into_iter().filter(|kind| *kind != EventKind::Check && is_allowed(kind)).collect()
             }
-            kinds if kinds.iter().all(may_have) => kinds,
-            _ => return Err(Error::NotTheirs),
+            kinds if kinds.iter().all(is_allowed) => kinds,
+            _ => return Err(Error::PermissionDenied),
         };
-        let others: Vec<&String> = phone_patterns.iter().filter(|pattern| prefix(pattern).is_none()).collect();
+        let regexes: Vec<&String> = phone_patterns.iter().filter(|pattern| literal_prefix(pattern).is_none()).collect();
         let compile = || {
-            RegexSetBuilder::new(&others).unicode(false).size_limit(PATTERN_BYTES).dfa_size_limit(PATTERN_BYTES).build()
+            RegexSetBuilder::new(&regexes)
+                .unicode(false)
+                .size_limit(MAX_REGEX_MEMORY_BYTES)
+                .dfa_size_limit(MAX_REGEX_MEMORY_BYTES)
+                .build()
         };
-        // The library's words would repeat the pattern, which can be a number.
-        let bad = |_| Invalid::new("phone_patterns", r"each must be a small regular expression, such as ^\+1201");
+        // Discard the regex error, because it quotes the pattern, which may contain a phone number.
+        let invalid =
+            |_| InvalidField::new("phone_patterns", r"each must be a small regular expression, such as ^\+1201");
         Ok(Filter {
             kinds,
-            prefixes: phone_patterns.iter().filter_map(|pattern| prefix(pattern)).collect(),
-            patterns: (!others.is_empty()).then(compile).transpose().map_err(bad)?,
+            prefixes: phone_patterns.iter().filter_map(|pattern| literal_prefix(pattern)).collect(),
+            patterns: (!regexes.is_empty()).then(compile).transpose().map_err(invalid)?,
             providers: providers.iter().map(|name| name.to_ascii_lowercase()).collect(),
-            severities: named("severities", severities, &Severity::ALL, Severity::as_str)?,
+            severities: parse_names("severities", severities, &Severity::ALL, Severity::as_str)?,
         })
     }
 
-    /// Whether it takes any event of this type.
-    pub fn wants(&self, kind: Kind) -> bool {
+    /// Whether the filter selects this event type.
+    pub fn wants(&self, kind: EventKind) -> bool {
         self.kinds.contains(&kind)
     }
 
-    /// Whether it takes this one.
-    pub fn takes(&self, event: &Event) -> bool {
-        let about = &event.about;
-        let is_named = |(name, kind): &(String, RegistryKind)| {
+    /// Whether `event` passes the filter. Gap events always do.
+    pub fn matches(&self, event: &Event) -> bool {
+        let about = &event.details;
+        let matches_provider = |(name, kind): &(String, RegistryKind)| {
             self.providers
                 .iter()
                 .any(|given| given == name || given.strip_suffix("_dnc").unwrap_or(given) == kind.as_str())
         };
-        about.kind == Kind::Gap
+        about.kind == EventKind::Gap
             || self.wants(about.kind)
                 && (self.severities.is_empty() || self.severities.contains(&about.severity))
-                && (self.providers.is_empty() || about.providers.is_empty() || about.providers.iter().any(is_named))
-                && event.number.is_none_or(|number| self.takes_number(number.text().as_str()))
+                && (self.providers.is_empty()
+                    || about.providers.is_empty()
+                    || about.providers.iter().any(matches_provider))
+                && event.number.is_none_or(|number| self.matches_number(number.text().as_str()))
     }
 
-    fn takes_number(&self, number: &str) -> bool {
+    fn matches_number(&self, number: &str) -> bool {
         (self.prefixes.is_empty() && self.patterns.is_none())
             || self.prefixes.iter().any(|prefix| number.starts_with(prefix))
             || self.patterns.as_ref().is_some_and(|patterns| patterns.is_match(number.as_bytes()))

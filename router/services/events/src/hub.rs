@@ -1,15 +1,16 @@
-//! Follows each feed once for all subscribers of a router, and knows how far each of them is.
+//! Follows each event feed once for all subscribers of a router, and tracks each subscriber's positions.
 //!
-//! A subscriber has no queue. It is at the head of every feed, but for those in which something has come that it may want: there it
-//! keeps a place, and reads on by itself. So events for others cost it nothing, and a slow one holds one batch.
+//! Subscribers have no queues. A subscriber is implicitly at the head (the latest position) of every feed. Only when a
+//! feed has new events that may match its filter does it get a position of its own, from which it catches up. Events
+//! for other subscribers therefore cost it nothing, and a slow subscriber holds only one batch in memory.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use dnc_cluster::{SharedCluster, can_answer};
-use dnc_core::catalog::Refusal;
+use dnc_cluster::{SharedCluster, can_serve};
+use dnc_core::catalog::CatalogRejection;
 use dnc_core::feed::LEVEL;
 use dnc_core::ids::TenantId;
 use parking_lot::Mutex;
@@ -19,90 +20,91 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::Error;
-use crate::cursor::{self, Place};
+use crate::cursor::{self, EventPosition};
 use crate::event::Event;
-use crate::feeds::{Feed, Page};
+use crate::feeds::{EventPage, Feed};
 use crate::filter::Filter;
-use crate::fresh::{Fresh, PATIENCE};
+use crate::priority::{PRIORITY_DELAY, PriorityOptOut};
 
-/// How long a shard waits for an event before it answers without one.
-const WAIT: Duration = Duration::from_millis(1_400);
-/// Pause after a shard has not answered.
-const PAUSE: Duration = Duration::from_millis(100);
-/// Time to learn where all feeds end.
-const BEGIN: Duration = Duration::from_secs(4);
-/// Events that are held of all feeds together, and of each at least.
-const HELD: usize = 1 << 16;
-const HELD_EACH: usize = 64;
-/// Events that a subscriber takes at a time.
-const BATCH: usize = 64;
-/// Up to so many events are held against all filters at once. More are left to the subscribers, which take turns with other work.
-const FEW: usize = 8;
-/// Subscribers that ask shards at a time, for what is not held.
-const READS: usize = 4;
-/// The newest single opt-outs that are kept for subscribers who reconnect, and for each subscriber.
-const FRESH: usize = 4_096;
-const FRESH_EACH: usize = 256;
+/// How long a shard waits for an event before it returns an empty page.
+const LONG_POLL_TIMEOUT: Duration = Duration::from_millis(1_400);
+/// The delay after a failed feed read.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// The time limit for learning the head of every feed.
+const HEADS_TIMEOUT: Duration = Duration::from_secs(4);
+/// The total capacity of the ring buffers, which is divided among the feeds.
+const TOTAL_RING_CAPACITY: usize = 1 << 16;
+const MIN_RING_CAPACITY: usize = 64;
+/// The most events that a subscriber reads at a time.
+const BATCH_SIZE: usize = 64;
+/// Pages up to this size are matched against every subscriber's filter on arrival. Larger ones are filtered by the
+/// subscribers' own tasks, which yield to other work.
+const MAX_EAGER_FILTER_EVENTS: usize = 8;
+/// The limit on subscribers that are querying shards for events that are not buffered.
+const MAX_CONCURRENT_READS: usize = 4;
+/// How many recent individually added opt-outs the router keeps for subscribers that reconnect.
+const MAX_PRIORITY_OPT_OUTS: usize = 4_096;
+const MAX_PRIORITY_PER_SUBSCRIBER: usize = 256;
 
-/// The feeds and subscribers of a router.
+/// Fans out the cluster's feeds to the subscribers of one router.
 pub struct Hub {
     pub cluster: SharedCluster,
     stop: CancellationToken,
-    /// Those that are followed, from the first subscriber on; and the tag of their cursors.
+    /// The followed feeds and the cluster tag for cursors. Set when the first subscriber registers.
     feeds: OnceLock<(Vec<Feed>, u64)>,
     state: Mutex<State>,
-    /// Of how many the head is known.
-    known: watch::Sender<usize>,
-    reads: Semaphore,
-    ids: AtomicU64,
+    /// The number of feeds with a known head.
+    known_heads: watch::Sender<usize>,
+    read_slots: Semaphore,
+    next_id: AtomicU64,
 }
 
 #[derive(Default)]
 struct State {
     rings: Vec<Ring>,
-    subscribers: HashMap<u64, Subscriber>,
-    fresh: VecDeque<Arc<Fresh>>,
+    subscribers: HashMap<u64, SubscriberState>,
+    priority: VecDeque<Arc<PriorityOptOut>>,
 }
 
-/// The newest events of a feed.
+/// A buffer of one feed's most recent events.
 #[derive(Default)]
 struct Ring {
-    head: Option<Place>,
-    /// The place before the first of them.
-    begin: u64,
+    head: Option<EventPosition>,
+    /// The position before the first buffered event.
+    start: u64,
     events: VecDeque<(u64, Event)>,
-    is_silent: bool,
+    is_unresponsive: bool,
 }
 
-struct Subscriber {
+struct SubscriberState {
     tenant: TenantId,
     filter: Arc<Filter>,
-    /// Where it is not at the head, by the feed's index.
-    places: BTreeMap<usize, Place>,
-    /// Those of them in which it can read on now.
-    due: BTreeSet<usize>,
-    /// Its tenant's single opt-outs that may have to go ahead, oldest first.
-    fresh: VecDeque<Arc<Fresh>>,
+    /// The subscriber's position in each feed where it is not at the head, by feed index.
+    positions: BTreeMap<usize, EventPosition>,
+    /// The feeds in `positions` that can be read now.
+    ready: BTreeSet<usize>,
+    /// The tenant's individually added opt-outs that may be sent ahead of the backlog, oldest first.
+    priority: VecDeque<Arc<PriorityOptOut>>,
     wake: Arc<Notify>,
 }
 
-/// A subscriber's hold on the hub.
-pub struct Seat {
+/// A subscriber's handle for reading from the hub. Dropping it unregisters the subscriber.
+pub struct FeedReader {
     hub: Arc<Hub>,
     id: u64,
     wake: Arc<Notify>,
-    /// The feed that was read last.
-    turn: usize,
-    /// A question to its shard. It goes on however often the subscriber turns to something else.
-    reading: JoinSet<Option<Page>>,
+    /// The index of the feed that was read last. Feeds are read round-robin.
+    last_feed: usize,
+    /// The shard query in flight. It runs as a task, so that it survives cancellation of `next_page`.
+    pending_read: JoinSet<Option<EventPage>>,
 }
 
-/// What a subscriber wants of a page, as far as it takes that at a time.
-fn wanted(mut page: Page, tenant: TenantId, filter: &Filter) -> Page {
-    page.events.retain(|(_, event)| event.is_for(tenant) && filter.takes(event));
-    if page.events.len() > BATCH {
-        page.events.truncate(BATCH);
-        page.end.after = page.events[BATCH - 1].0;
+/// Keeps the events that match `tenant` and `filter`, up to `BATCH_SIZE`.
+fn filter_page(mut page: EventPage, tenant: TenantId, filter: &Filter) -> EventPage {
+    page.events.retain(|(_, event)| event.is_visible_to(tenant) && filter.matches(event));
+    if page.events.len() > BATCH_SIZE {
+        page.events.truncate(BATCH_SIZE);
+        page.end.after = page.events[BATCH_SIZE - 1].0;
     }
     page.events.shrink_to_fit();
     page
@@ -112,306 +114,353 @@ fn wanted(mut page: Page, tenant: TenantId, filter: &Filter) -> Page {
 
 impl Hub {
     pub fn new(cluster: SharedCluster, stop: CancellationToken) -> Arc<Hub> {
-        let (feeds, state, ids) = Default::default();
-        Arc::new(Hub { cluster, stop, feeds, state, known: watch::Sender::new(0), reads: Semaphore::new(READS), ids })
+        let (feeds, state, next_id) = Default::default();
+        Arc::new(Hub {
+            cluster,
+            stop,
+            feeds,
+            state,
+            known_heads: watch::Sender::new(0),
+            read_slots: Semaphore::new(MAX_CONCURRENT_READS),
+            next_id,
+        })
     }
 
-    /// How many feeds are followed, and how many of them do not answer.
+    /// Returns the number of followed feeds and the number of unresponsive ones.
     pub fn health(&self) -> (u32, u32) {
         let rings = &self.state.lock().rings;
-        (rings.len() as u32, rings.iter().filter(|ring| ring.is_silent).count() as u32)
+        (rings.len() as u32, rings.iter().filter(|ring| ring.is_unresponsive).count() as u32)
     }
 
     /// How many subscribers a tenant has.
-    pub fn seats_of(&self, tenant: TenantId) -> usize {
-        self.state.lock().subscribers.values().filter(|one| one.tenant == tenant).count()
+    pub fn subscriber_count(&self, tenant: TenantId) -> usize {
+        self.state.lock().subscribers.values().filter(|subscriber| subscriber.tenant == tenant).count()
     }
 
-    /// Takes a subscriber, who wants nothing yet.
-    pub fn seat(self: &Arc<Self>, tenant: TenantId) -> Result<Seat, Error> {
-        let known = self.cluster.known();
-        if !can_answer(&known.catalog) {
+    /// Registers a subscriber with a filter that selects nothing. The first call starts following the feeds.
+    pub fn register(self: &Arc<Self>, tenant: TenantId) -> Result<FeedReader, Error> {
+        let snapshot = self.cluster.snapshot();
+        if !can_serve(&snapshot.catalog) {
             return Err(Error::NotReady);
         }
-        if known.catalog.level < LEVEL {
-            return Err(Refusal::LevelTooLow { now: known.catalog.level, needed: LEVEL }.into());
+        if snapshot.catalog.level < LEVEL {
+            return Err(CatalogRejection::LevelTooLow { now: snapshot.catalog.level, needed: LEVEL }.into());
         }
         self.feeds.get_or_init(|| {
-            let feeds: Vec<Feed> = Feed::all(&known.catalog).collect();
+            let feeds: Vec<Feed> = Feed::all(&snapshot.catalog).collect();
             self.state.lock().rings.resize_with(feeds.len(), Ring::default);
-            for (at, feed) in feeds.iter().enumerate() {
-                let following = Arc::clone(self).follow(at, *feed, (HELD / feeds.len()).max(HELD_EACH));
-                tokio::spawn(self.stop.clone().run_until_cancelled_owned(following));
+            for (index, feed) in feeds.iter().enumerate() {
+                let follower =
+                    Arc::clone(self).follow(index, *feed, (TOTAL_RING_CAPACITY / feeds.len()).max(MIN_RING_CAPACITY));
+                tokio::spawn(self.stop.clone().run_until_cancelled_owned(follower));
             }
-            (feeds, cursor::tag(&known.catalog))
+            (feeds, cursor::cluster_tag(&snapshot.catalog))
         });
-        let (id, wake) = (self.ids.fetch_add(1, Ordering::Relaxed), Arc::new(Notify::new()));
-        let (filter, places, due, fresh) = Default::default();
+        let (id, wake) = (self.next_id.fetch_add(1, Ordering::Relaxed), Arc::new(Notify::new()));
+        let (filter, positions, ready, priority) = Default::default();
         self.state
             .lock()
             .subscribers
-            .insert(id, Subscriber { tenant, filter, places, due, fresh, wake: Arc::clone(&wake) });
-        Ok(Seat { hub: Arc::clone(self), id, wake, turn: 0, reading: JoinSet::new() })
+            .insert(id, SubscriberState { tenant, filter, positions, ready, priority, wake: Arc::clone(&wake) });
+        Ok(FeedReader { hub: Arc::clone(self), id, wake, last_feed: 0, pending_read: JoinSet::new() })
     }
 
     fn feeds(&self) -> &[Feed] {
         self.feeds.get().map_or(&[], |(feeds, _)| feeds)
     }
 
-    async fn follow(self: Arc<Self>, at: usize, feed: Feed, held: usize) {
+    async fn follow(self: Arc<Self>, index: usize, feed: Feed, capacity: usize) {
         let mut head = None;
         loop {
             let page = match head {
-                Some(_) => feed.read(&self.cluster, head, WAIT, None).await,
-                None => self.newest(feed, held).await,
+                Some(_) => feed.read(&self.cluster, head, LONG_POLL_TIMEOUT, None).await,
+                None => self.read_recent(feed, capacity).await,
             };
             let Some(page) = page else {
-                self.state.lock().rings[at].is_silent = true;
-                sleep(PAUSE).await;
+                self.state.lock().rings[index].is_unresponsive = true;
+                sleep(RETRY_DELAY).await;
                 continue;
             };
             let is_first = head.replace(page.end).is_none();
-            self.state.lock().advance(at, feed, page, held);
+            self.state.lock().append_page(index, feed, page, capacity);
             if is_first {
-                self.known.send_modify(|known| *known += 1);
+                self.known_heads.send_modify(|count| *count += 1);
             }
         }
     }
 
-    /// The newest events of a feed: when a router dies, thousands come to another one that lack these.
-    async fn newest(&self, feed: Feed, held: usize) -> Option<Page> {
+    /// Reads a feed's latest events to prefill its ring. When a router dies, thousands of subscribers that lack them
+    /// reconnect to another one.
+    async fn read_recent(&self, feed: Feed, capacity: usize) -> Option<EventPage> {
         let end = feed.read(&self.cluster, None, Duration::ZERO, None).await?.end;
-        let begin = Place { after: end.after.saturating_sub(held as u64), ..end };
-        let mut all = Page { begin, end: begin, ..Page::default() };
-        while all.end < end {
-            let page = feed.read(&self.cluster, Some(all.end), Duration::ZERO, None).await?;
+        let start = EventPosition { after: end.after.saturating_sub(capacity as u64), ..end };
+        let mut recent = EventPage { start, end: start, ..EventPage::default() };
+        while recent.end < end {
+            let page = feed.read(&self.cluster, Some(recent.end), Duration::ZERO, None).await?;
             if page.gap.is_some() {
-                // What is held must be whole, and a gap among syncs has no place.
-                (all.begin, all.events) = (page.end, Vec::new());
+                // The ring must be contiguous, and a gap in the list sync feed has no exact position, so start after
+                // this page.
+                (recent.start, recent.events) = (page.end, Vec::new());
             } else {
-                all.events.extend(page.events);
-                all.singles.extend(page.singles);
+                recent.events.extend(page.events);
+                recent.single_opt_outs.extend(page.single_opt_outs);
             }
-            if std::mem::replace(&mut all.end, page.end) >= page.end {
+            if std::mem::replace(&mut recent.end, page.end) >= page.end {
                 break;
             }
         }
-        Some(all)
+        Some(recent)
     }
 }
 
 // === impl State ===
 
 impl State {
-    /// Takes what has come in a feed, and wakes those who may want it, or have waited for the feed.
-    fn advance(&mut self, at: usize, feed: Feed, mut page: Page, held: usize) {
-        let singles = page.singles.split_off(page.singles.len().saturating_sub(FRESH_EACH));
-        let fresh = |(after, event)| {
+    /// Appends a new page to a feed's ring. Wakes the subscribers that may want its events or were waiting for the
+    /// feed.
+    fn append_page(&mut self, index: usize, feed: Feed, mut page: EventPage, capacity: usize) {
+        let single_opt_outs =
+            page.single_opt_outs.split_off(page.single_opt_outs.len().saturating_sub(MAX_PRIORITY_PER_SUBSCRIBER));
+        let priority = |(after, event)| {
             let Feed::Shard(shard, _) = feed else { return None };
-            let (place, noticed) = (Place { after, ..page.end }, Instant::now());
-            Some(Arc::new(Fresh { feed: at, shard, place, event, noticed, history: Default::default() }))
+            let (position, received_at) = (EventPosition { after, ..page.end }, Instant::now());
+            Some(Arc::new(PriorityOptOut {
+                feed: index,
+                shard,
+                position,
+                event,
+                received_at,
+                history: Default::default(),
+            }))
         };
-        let fresh: Vec<Arc<Fresh>> = singles.into_iter().filter_map(fresh).collect();
-        self.fresh.extend(fresh.iter().cloned());
-        self.fresh.drain(..self.fresh.len().saturating_sub(FRESH));
-        let ring = &mut self.rings[at];
-        let before = ring.head.replace(page.end);
-        let tenants: BTreeSet<Option<TenantId>> = page.events.iter().map(|(_, event)| event.about.tenant).collect();
-        let may_want = |one: &Subscriber| match page.events.len() {
+        let priority: Vec<Arc<PriorityOptOut>> = single_opt_outs.into_iter().filter_map(priority).collect();
+        self.priority.extend(priority.iter().cloned());
+        self.priority.drain(..self.priority.len().saturating_sub(MAX_PRIORITY_OPT_OUTS));
+        let ring = &mut self.rings[index];
+        let old_head = ring.head.replace(page.end);
+        let tenants: BTreeSet<Option<TenantId>> = page.events.iter().map(|(_, event)| event.details.tenant).collect();
+        let may_want = |subscriber: &SubscriberState| match page.events.len() {
             _ if page.gap.is_some() => true,
-            ..=FEW => page.events.iter().any(|(_, event)| event.is_for(one.tenant) && one.filter.takes(event)),
-            _ => tenants.contains(&None) || tenants.contains(&Some(one.tenant)),
+            ..=MAX_EAGER_FILTER_EVENTS => page
+                .events
+                .iter()
+                .any(|(_, event)| event.is_visible_to(subscriber.tenant) && subscriber.filter.matches(event)),
+            _ => tenants.contains(&None) || tenants.contains(&Some(subscriber.tenant)),
         };
-        if before != Some(page.end) || std::mem::take(&mut ring.is_silent) {
-            for one in self.subscribers.values_mut() {
-                if let Some(before) = before.filter(|_| may_want(one) && feed.is_wanted(&one.filter)) {
-                    one.places.entry(at).or_insert(before);
+        if old_head != Some(page.end) || std::mem::take(&mut ring.is_unresponsive) {
+            for subscriber in self.subscribers.values_mut() {
+                if let Some(old_head) = old_head.filter(|_| may_want(subscriber) && feed.is_wanted(&subscriber.filter))
+                {
+                    subscriber.positions.entry(index).or_insert(old_head);
                 }
-                if one.places.contains_key(&at) {
-                    one.note_fresh(fresh.iter());
-                    if one.due.insert(at) {
-                        one.wake.notify_one();
+                if subscriber.positions.contains_key(&index) {
+                    subscriber.enqueue_priority(priority.iter());
+                    if subscriber.ready.insert(index) {
+                        subscriber.wake.notify_one();
                     }
                 }
             }
         }
-        ring.is_silent = false;
-        if before.is_none() || page.gap.is_some() {
-            (ring.begin, ring.events) = (page.begin.after, VecDeque::new());
+        ring.is_unresponsive = false;
+        if old_head.is_none() || page.gap.is_some() {
+            (ring.start, ring.events) = (page.start.after, VecDeque::new());
         }
         if page.gap.is_some() {
-            ring.begin = page.end.after;
+            ring.start = page.end.after;
             return;
         }
         ring.events.extend(page.events);
-        while ring.events.len() > held
-            && let Some((place, _)) = ring.events.pop_front()
+        while ring.events.len() > capacity
+            && let Some((position, _)) = ring.events.pop_front()
         {
-            ring.begin = place;
+            ring.start = position;
         }
     }
 }
 
-impl Subscriber {
-    /// Whether it has not reached this place yet.
-    fn is_before(&self, feed: usize, place: Place) -> bool {
-        self.places.get(&feed).is_some_and(|own| own.generation == place.generation && *own < place)
+impl SubscriberState {
+    /// Whether the subscriber has yet to reach `position` in `feed`.
+    fn is_before(&self, feed: usize, position: EventPosition) -> bool {
+        self.positions
+            .get(&feed)
+            .is_some_and(|current| current.generation == position.generation && *current < position)
     }
 
-    fn note_fresh<'f>(&mut self, all: impl Iterator<Item = &'f Arc<Fresh>>) {
-        for fresh in all {
-            if fresh.event.is_for(self.tenant) && self.is_before(fresh.feed, fresh.place) {
-                self.fresh.push_back(Arc::clone(fresh));
+    fn enqueue_priority<'f>(&mut self, opt_outs: impl Iterator<Item = &'f Arc<PriorityOptOut>>) {
+        for opt_out in opt_outs {
+            if opt_out.event.is_visible_to(self.tenant) && self.is_before(opt_out.feed, opt_out.position) {
+                self.priority.push_back(Arc::clone(opt_out));
             }
         }
-        self.fresh.drain(..self.fresh.len().saturating_sub(FRESH_EACH));
+        self.priority.drain(..self.priority.len().saturating_sub(MAX_PRIORITY_PER_SUBSCRIBER));
     }
 }
 
 // === impl Ring ===
 
 impl Ring {
-    /// What comes behind a place, if that is held.
-    fn read(&self, place: Place) -> Option<Page> {
-        let head = self.head.filter(|head| (Place { after: self.begin, ..*head }..=*head).contains(&place))?;
-        let first = self.events.partition_point(|(at, _)| *at <= place.after);
-        let events: Vec<_> = self.events.range(first..).take(BATCH).cloned().collect();
+    /// Returns the events after `position`, or `None` if it is outside the buffered range.
+    fn read(&self, position: EventPosition) -> Option<EventPage> {
+        let head =
+            self.head.filter(|head| (EventPosition { after: self.start, ..*head }..=*head).contains(&position))?;
+        let first = self.events.partition_point(|(seq, _)| *seq <= position.after);
+        let events: Vec<_> = self.events.range(first..).take(BATCH_SIZE).cloned().collect();
         let last = events.last().filter(|_| first + events.len() < self.events.len());
-        Some(Page {
+        Some(EventPage {
             gap: None,
-            begin: place,
-            end: last.map_or(head, |(after, _)| Place { after: *after, ..head }),
+            start: position,
+            end: last.map_or(head, |(after, _)| EventPosition { after: *after, ..head }),
             events,
-            singles: Vec::new(),
+            single_opt_outs: Vec::new(),
         })
     }
 }
 
-// === impl Seat ===
+// === impl FeedReader ===
 
-impl Seat {
-    /// Waits until it is known where all feeds end.
-    pub async fn heads_known(&self) -> Result<(), Error> {
-        let (mut known, all) = (self.hub.known.subscribe(), self.hub.feeds().len());
-        timeout(BEGIN, known.wait_for(|known| *known == all)).await.map(drop).map_err(|_| Error::NotReady)
+impl FeedReader {
+    /// Waits until the head of every feed is known.
+    pub async fn wait_for_heads(&self) -> Result<(), Error> {
+        let (mut known_heads, feed_count) = (self.hub.known_heads.subscribe(), self.hub.feeds().len());
+        timeout(HEADS_TIMEOUT, known_heads.wait_for(|known_heads| *known_heads == feed_count))
+            .await
+            .map(drop)
+            .map_err(|_| Error::NotReady)
     }
 
-    /// Wants these events from now on; or from these places on.
-    pub fn set(&mut self, filter: Arc<Filter>, places: Option<Vec<Place>>) {
-        self.reading = JoinSet::new();
-        let State { subscribers, fresh, .. } = &mut *self.hub.state.lock();
-        let one = subscribers.get_mut(&self.id).expect("it is there while it has its seat");
-        if let Some(places) = places {
-            (one.places, one.fresh) = (places.into_iter().enumerate().collect(), VecDeque::new());
-            one.note_fresh(fresh.iter());
+    /// Replaces the filter. Reading continues from `positions` if given, and otherwise from the current positions.
+    pub fn set(&mut self, filter: Arc<Filter>, positions: Option<Vec<EventPosition>>) {
+        self.pending_read = JoinSet::new();
+        let State { subscribers, priority, .. } = &mut *self.hub.state.lock();
+        let subscriber = subscribers.get_mut(&self.id).expect("a subscriber is registered while its reader exists");
+        if let Some(positions) = positions {
+            (subscriber.positions, subscriber.priority) =
+                (positions.into_iter().enumerate().collect(), VecDeque::new());
+            subscriber.enqueue_priority(priority.iter());
         }
-        one.due = one.places.keys().copied().collect();
-        one.filter = filter;
+        subscriber.ready = subscriber.positions.keys().copied().collect();
+        subscriber.filter = filter;
     }
 
-    /// The newest single opt-out that it wants, and that has waited long enough for its turn.
-    pub fn take_fresh(&self) -> Option<Arc<Fresh>> {
-        self.with(|one, _| {
+    /// Removes and returns the newest matching opt-out that has waited in the backlog for at least `PRIORITY_DELAY`.
+    pub fn take_priority(&self) -> Option<Arc<PriorityOptOut>> {
+        self.with_state(|subscriber, _| {
             loop {
-                let ripe = one.fresh.partition_point(|fresh| fresh.noticed.elapsed() >= PATIENCE);
-                let fresh = one.fresh.remove(ripe.checked_sub(1)?)?;
-                if one.is_before(fresh.feed, fresh.place) && one.filter.takes(&fresh.event) {
-                    return Some(fresh);
+                let overdue =
+                    subscriber.priority.partition_point(|opt_out| opt_out.received_at.elapsed() >= PRIORITY_DELAY);
+                let opt_out = subscriber.priority.remove(overdue.checked_sub(1)?)?;
+                if subscriber.is_before(opt_out.feed, opt_out.position) && subscriber.filter.matches(&opt_out.event) {
+                    return Some(opt_out);
                 }
             }
         })
     }
 
-    /// Whether it has not reached this place of a feed yet.
-    pub fn is_before(&self, feed: usize, place: Place) -> bool {
-        self.with(|one, _| one.is_before(feed, place))
+    /// Whether the subscriber has yet to reach `position` in `feed`.
+    pub fn is_before(&self, feed: usize, position: EventPosition) -> bool {
+        self.with_state(|subscriber, _| subscriber.is_before(feed, position))
     }
 
-    /// How many events it is behind in the shards' feeds, including those that it does not want.
+    /// The subscriber's lag in the shards' feeds, in events. Includes events that its filter will drop.
     pub fn backlog(&self) -> u64 {
-        self.with(|one, rings| {
-            let is_read =
-                |at: usize| self.hub.feeds()[at] != Feed::Syncs && self.hub.feeds()[at].is_wanted(&one.filter);
-            let behind = |(at, place): (&usize, &Place)| Some(rings[*at].head?.after.saturating_sub(place.after));
-            one.places.iter().filter(|(at, _)| is_read(**at)).filter_map(behind).sum()
+        self.with_state(|subscriber, rings| {
+            let is_counted = |index: usize| {
+                self.hub.feeds()[index] != Feed::Syncs && self.hub.feeds()[index].is_wanted(&subscriber.filter)
+            };
+            let lag = |(index, position): (&usize, &EventPosition)| {
+                Some(rings[*index].head?.after.saturating_sub(position.after))
+            };
+            subscriber.positions.iter().filter(|(index, _)| is_counted(**index)).filter_map(lag).sum()
         })
     }
 
-    /// Waits until it can read on in some feed, and reads what it wants. The page counts once it is [`Seat::passed`].
-    pub async fn next_page(&mut self) -> (usize, Page) {
+    /// Waits for a readable feed, and returns its index and a filtered page. The position moves only with
+    /// [`FeedReader::advance`].
+    pub async fn next_page(&mut self) -> (usize, EventPage) {
         loop {
             tokio::task::coop::consume_budget().await;
-            if let Some(Ok(Some(page))) = self.reading.join_next().await {
-                return (self.turn, page);
+            if let Some(Ok(Some(page))) = self.pending_read.join_next().await {
+                return (self.last_feed, page);
             }
-            let (tenant, filter, due) =
-                self.with(|one, rings| (one.tenant, Arc::clone(&one.filter), self.next_due(one, rings)));
-            let Some((at, place, held)) = due else {
+            let (tenant, filter, ready) = self.with_state(|subscriber, rings| {
+                (subscriber.tenant, Arc::clone(&subscriber.filter), self.next_ready(subscriber, rings))
+            });
+            let Some((index, position, buffered)) = ready else {
                 self.wake.notified().await;
                 continue;
             };
-            self.turn = at;
-            if let Some(page) = held {
-                return (at, wanted(page, tenant, &filter));
+            self.last_feed = index;
+            if let Some(page) = buffered {
+                return (index, filter_page(page, tenant, &filter));
             }
             let hub = Arc::clone(&self.hub);
-            self.reading.spawn(async move {
-                let turn = hub.reads.acquire().await;
-                let page = hub.feeds()[at].read(&hub.cluster, Some(place), Duration::ZERO, Some(tenant)).await;
-                drop(turn);
+            self.pending_read.spawn(async move {
+                let permit = hub.read_slots.acquire().await;
+                let page = hub.feeds()[index].read(&hub.cluster, Some(position), Duration::ZERO, Some(tenant)).await;
+                drop(permit);
                 if page.is_none() {
-                    sleep(PAUSE).await;
+                    sleep(RETRY_DELAY).await;
                 }
-                page.map(|page| wanted(page, tenant, &filter))
+                page.map(|page| filter_page(page, tenant, &filter))
             });
         }
     }
 
-    /// The next feed to read, its place there, and what is held behind that. One whose shard is silent holds up no other.
-    fn next_due(&self, one: &mut Subscriber, rings: &[Ring]) -> Option<(usize, Place, Option<Page>)> {
+    /// Returns the next feed to read, the position in it, and the page if it is buffered. An unresponsive shard does
+    /// not block other feeds.
+    fn next_ready(
+        &self,
+        subscriber: &mut SubscriberState,
+        rings: &[Ring],
+    ) -> Option<(usize, EventPosition, Option<EventPage>)> {
         loop {
-            let at = *one.due.range(self.turn + 1..).next().or(one.due.first())?;
-            let (place, ring) = (one.places[&at], &rings[at]);
+            let index = *subscriber.ready.range(self.last_feed + 1..).next().or(subscriber.ready.first())?;
+            let (position, ring) = (subscriber.positions[&index], &rings[index]);
             match ring.head {
-                Some(head) if head == place || !self.hub.feeds()[at].is_wanted(&one.filter) => {
-                    one.places.remove(&at);
+                Some(head) if head == position || !self.hub.feeds()[index].is_wanted(&subscriber.filter) => {
+                    subscriber.positions.remove(&index);
                 }
-                Some(_) => match ring.read(place) {
-                    None if ring.is_silent => {}
-                    held => return Some((at, place, held)),
+                Some(_) => match ring.read(position) {
+                    None if ring.is_unresponsive => {}
+                    buffered => return Some((index, position, buffered)),
                 },
                 None => {}
             }
-            one.due.remove(&at);
+            subscriber.ready.remove(&index);
         }
     }
 
-    /// It has dealt with a feed up to this place. After a whole page that ends ahead of this router, it waits for the router.
-    pub fn passed(&self, at: usize, place: Place, is_end_of_page: bool) {
-        self.with(|one, rings| {
-            one.places.insert(at, place);
-            if is_end_of_page && rings[at].head.is_some_and(|head| head < place) {
-                one.due.remove(&at);
+    /// Marks a feed as consumed up to `position`. If a page ends beyond the hub's head, the feed is not read again
+    /// until the hub advances.
+    pub fn advance(&self, index: usize, position: EventPosition, is_end_of_page: bool) {
+        self.with_state(|subscriber, rings| {
+            subscriber.positions.insert(index, position);
+            if is_end_of_page && rings[index].head.is_some_and(|head| head < position) {
+                subscriber.ready.remove(&index);
             }
         });
     }
 
-    /// Where it would go on; empty while that is not known.
+    /// The cursor to resume from. Empty while the position in any feed is unknown.
     pub fn cursor(&self) -> String {
         let tag = self.hub.feeds.get().map_or(0, |(_, tag)| *tag);
-        let places: Option<Vec<Place>> = self.with(|one, rings| {
-            rings.iter().enumerate().map(|(at, ring)| one.places.get(&at).copied().or(ring.head)).collect()
+        let positions: Option<Vec<EventPosition>> = self.with_state(|subscriber, rings| {
+            rings
+                .iter()
+                .enumerate()
+                .map(|(index, ring)| subscriber.positions.get(&index).copied().or(ring.head))
+                .collect()
         });
-        places.map(|places| cursor::write(tag, places)).unwrap_or_default()
+        positions.map(|positions| cursor::encode(tag, positions)).unwrap_or_default()
     }
 
-    fn with<T>(&self, work: impl FnOnce(&mut Subscriber, &[Ring]) -> T) -> T {
+    fn with_state<T>(&self, f: impl FnOnce(&mut SubscriberState, &[Ring]) -> T) -> T {
         let State { rings, subscribers, .. } = &mut *self.hub.state.lock();
-        work(subscribers.get_mut(&self.id).expect("it is there while it has its seat"), rings)
+        f(subscribers.get_mut(&self.id).expect("a subscriber is registered while its reader exists"), rings)
     }
 }
 
-impl Drop for Seat {
+impl Drop for FeedReader {
     fn drop(&mut self) {
         self.hub.state.lock().subscribers.remove(&self.id);
     }

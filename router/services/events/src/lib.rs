@@ -1,24 +1,27 @@
-//! Events for subscribers and webhooks. `docs/adr/0031` says why it is as it is.
+//! Delivers events to stream subscribers and webhooks. See `docs/adr/0031` for the design.
+//!
+//! A feed is a numbered sequence of retained events. The hub follows each feed once for all subscribers of a router.
 //!
 //! ```text
-//! opt-outs ------------------> feeds of the shards --+
-//! the gate -> violations ----> feed of one shard ----+-> feeds -> hub -> subscription -> the doors, webhooks/
-//! syncs ---------------------> the catalog ----------+                        ^
-//! this router's checks ------> checks ----------------------------------------+
+//! opt-outs -------------> the shards' feeds --+
+//! gate violations ------> one shard's feed ---+-> feeds -> hub -> subscription -> api/, webhooks/
+//! list syncs -----------> the catalog --------+                        ^
+//! this router's checks -> checks --------------------------------------+
 //! ```
 //!
 //! Start at [`Events::subscribe`].
 
 mod api;
 mod checks;
+mod convert;
 mod cursor;
 mod error;
 mod event;
 mod feeds;
 mod filter;
-mod fresh;
 mod hub;
 mod options;
+mod priority;
 mod reviews;
 mod subscription;
 pub mod telemetry;
@@ -26,7 +29,6 @@ pub mod telemetry;
 mod tests;
 mod violations;
 pub mod webhooks;
-mod words;
 
 use std::sync::Arc;
 
@@ -43,88 +45,97 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 pub use self::api::EventsApi;
-use self::checks::Taps;
+use self::checks::CheckTaps;
 pub use self::error::Error;
-use self::event::Kind;
+use self::event::EventKind;
 pub use self::event::Message;
 use self::hub::Hub;
 pub use self::options::EventOptions;
 pub use self::reviews::Reviews;
-use self::subscription::Terms;
-pub use self::subscription::{Closing, Subscription};
-pub use self::violations::Violations;
+use self::subscription::SubscriptionConfig;
+pub use self::subscription::{StreamCloseReason, Subscription};
+pub use self::violations::ViolationQueue;
 
-/// The events of one router. Clones share them.
+/// A router's event service. Clones share the same state.
 #[derive(Clone)]
 pub struct Events {
     hub: Arc<Hub>,
-    taps: Taps,
-    violations: Violations,
-    places: Arc<Semaphore>,
+    check_taps: CheckTaps,
+    violations: ViolationQueue,
+    slots: Arc<Semaphore>,
     options: Arc<EventOptions>,
 }
 
 // === impl Events ===
 
 impl Events {
-    /// Those of this cluster, until `stop`. Nothing is asked of it before somebody subscribes.
+    /// Creates the service, which runs until `stop` is canceled. It does not query the cluster before the first
+    /// subscription.
     pub fn new(cluster: SharedCluster, options: &EventOptions, stop: CancellationToken) -> Events {
-        let places = Arc::new(Semaphore::new(options.max_subscribers as usize));
+        let slots = Arc::new(Semaphore::new(options.max_subscribers as usize));
         Events {
-            violations: Violations::new(cluster.clone()),
+            violations: ViolationQueue::new(cluster.clone()),
             hub: Hub::new(cluster, stop),
-            taps: Taps::default(),
-            places,
+            check_taps: CheckTaps::default(),
+            slots,
             options: Arc::new(options.clone()),
         }
     }
 
-    /// The queue of the gate's violations.
-    pub fn violations(&self) -> &Violations {
+    /// The queue that publishes the compliance violations seen at the call gate.
+    pub fn violations(&self) -> &ViolationQueue {
         &self.violations
     }
 
-    /// A subscription to a tenant's events, which has none until it is [`Subscription::set`].
-    pub fn subscribe(&self, tenant: TenantId, by: &Principal) -> Result<Subscription, Error> {
+    /// Opens a subscription to a tenant's events. It receives none until [`Subscription::set`] gives it a filter.
+    pub fn subscribe(&self, tenant: TenantId, principal: &Principal) -> Result<Subscription, Error> {
         let limit = self.options.max_subscribers as usize;
-        let usage = Usage { limit, total: limit - self.places.available_permits(), own: self.hub.seats_of(tenant) };
-        usage.check(Account::Tenant(tenant).claimant(&self.hub.cluster.known().catalog), 1).map_err(|_| Error::Full)?;
-        let place = Arc::clone(&self.places).try_acquire_owned().map_err(|_| Error::Full)?;
-        let may_see_calls = by.roles().any(|role| role.permissions().contains(&Permission::Compliance));
-        let terms = Terms { tenant, may_see_calls, per_minute: Some(self.per_minute(by)), place: Some(place) };
-        Subscription::new(self, terms)
+        let usage =
+            Usage { limit, total: limit - self.slots.available_permits(), own: self.hub.subscriber_count(tenant) };
+        usage
+            .check(Account::Tenant(tenant).claimant(&self.hub.cluster.snapshot().catalog), 1)
+            .map_err(|_| Error::TooManySubscribers)?;
+        let slot = Arc::clone(&self.slots).try_acquire_owned().map_err(|_| Error::TooManySubscribers)?;
+        let may_see_calls = principal.roles().any(|role| role.permissions().contains(&Permission::Compliance));
+        let config = SubscriptionConfig {
+            tenant,
+            may_see_calls,
+            per_minute: Some(self.events_per_minute(principal)),
+            slot: Some(slot),
+        };
+        Subscription::new(self, config)
     }
 
-    /// How it stands on this router.
-    pub fn info(&self, by: &Principal) -> v1::EventsInfo {
+    /// Returns this router's feed health and subscriber count, and the client's rate limit.
+    pub fn info(&self, principal: &Principal) -> v1::EventsInfo {
         let (feeds, silent_feeds) = self.hub.health();
         v1::EventsInfo {
             healthy: silent_feeds == 0,
             feeds,
             silent_feeds,
-            subscribers: self.options.max_subscribers - self.places.available_permits() as u32,
+            subscribers: self.options.max_subscribers - self.slots.available_permits() as u32,
             max_subscribers: self.options.max_subscribers,
-            events_per_minute: self.per_minute(by),
-            event_types: Kind::ALL.map(|kind| kind.as_str().into()).into(),
+            events_per_minute: self.events_per_minute(principal),
+            event_types: EventKind::ALL.map(|kind| kind.as_str().into()).into(),
         }
     }
 
-    /// Waits until all subscribers have left, and takes no more.
+    /// Waits until all subscribers have disconnected, and admits no new ones.
     pub async fn finish(&self) {
-        if let Ok(all) = self.places.acquire_many(self.options.max_subscribers).await {
-            all.forget();
+        if let Ok(permits) = self.slots.acquire_many(self.options.max_subscribers).await {
+            permits.forget();
         }
     }
 
-    fn per_minute(&self, by: &Principal) -> u32 {
-        let is_privileged = by.roles().any(|role| matches!(role, Role::Admin | Role::Compliance));
+    fn events_per_minute(&self, principal: &Principal) -> u32 {
+        let is_privileged = principal.roles().any(|role| matches!(role, Role::Admin | Role::Compliance));
         if is_privileged { self.options.admin_per_minute } else { self.options.per_minute }
     }
 }
 
 impl EventSink for Events {
     fn wants_checks(&self) -> bool {
-        self.taps.any()
+        self.check_taps.has_listeners()
     }
 
     fn publish_checks(
@@ -135,10 +146,10 @@ impl EventSink for Events {
         at_ms: u64,
         catalog: &Catalog,
     ) {
-        self.taps.tell(tenant, count, checks, at_ms, catalog);
+        self.check_taps.publish(tenant, count, checks, at_ms, catalog);
     }
 
     fn publish_violation(&self, violation: Violation) {
-        self.violations.add(violation);
+        self.violations.push(violation);
     }
 }

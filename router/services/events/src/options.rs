@@ -1,4 +1,4 @@
-//! What can be set about events on a router.
+//! A router's `events` settings.
 
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
@@ -7,13 +7,13 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct EventOptions {
-    /// Subscribers at once, over all doors.
+    /// The maximum number of concurrent subscribers, across gRPC, SSE and WebSocket.
     pub max_subscribers: u32,
-    /// Events a minute that a subscriber is sent, and twice as many at once.
+    /// The rate limit for each subscriber, in events per minute. A burst may be twice as large.
     pub per_minute: u32,
-    /// The same for the roles `admin` and `compliance`.
+    /// Replaces `per_minute` for the `admin` and `compliance` roles.
     pub admin_per_minute: u32,
-    /// Networks that webhooks may be sent into although they are private, and without TLS.
+    /// Private networks that webhooks may target, with or without TLS.
     pub private_targets: Vec<IpNet>,
 }
 
@@ -26,7 +26,7 @@ impl Default for EventOptions {
 }
 
 impl EventOptions {
-    /// Each limit with the most that it may be; none of them may be zero.
+    /// Returns each limit's setting name, value and maximum, for validation. No limit may be 0.
     pub fn bounds(&self) -> [(&'static str, u64, u64); 3] {
         [
             ("events.max_subscribers", self.max_subscribers.into(), 1_000_000),

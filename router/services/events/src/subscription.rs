@@ -1,4 +1,7 @@
-//! What one subscriber is sent, and when: durable events first and none left out, checks as far as its rate allows, and bookmarks.
+//! Selects and rate-limits the events for one subscriber.
+//!
+//! Durable events come first and are never dropped. Check events are sent only as far as the rate limit allows. An idle
+//! stream gets bookmarks, which are events that carry only the current cursor.
 
 use std::collections::VecDeque;
 use std::future::pending;
@@ -13,217 +16,227 @@ use serde_json::{Value, json};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep_until};
 
-use crate::checks::Listener;
-use crate::cursor::{self, Place};
-use crate::event::{Event, Kind, Message, Severity};
-use crate::feeds::Page;
+use crate::checks::CheckListener;
+use crate::cursor::{self, EventPosition};
+use crate::event::{Event, EventKind, Message, Severity};
+use crate::feeds::EventPage;
 use crate::filter::Filter;
-use crate::fresh::Overtaking;
-use crate::hub::Seat;
-use crate::{Error, Events, Taps, telemetry};
+use crate::hub::FeedReader;
+use crate::priority::PriorityLane;
+use crate::{CheckTaps, Error, Events, telemetry};
 
-/// After so long without a message the cursor is sent, which also keeps proxies from cutting the connection.
-const BOOKMARK: Duration = Duration::from_secs(15);
-/// How often checks are looked for while they keep coming, and how often it is said how many were left out.
-const CHECKS: Duration = Duration::from_millis(20);
-const GAPS: Duration = Duration::from_secs(1);
-/// What may be sent ahead of its time.
-const BURST: Duration = Duration::from_secs(120);
+/// The idle time after which a bookmark is sent. Bookmarks also keep proxies from closing the connection.
+const BOOKMARK_INTERVAL: Duration = Duration::from_secs(15);
+/// How often to poll for check events while they keep arriving.
+const CHECK_POLL_INTERVAL: Duration = Duration::from_millis(20);
+const GAP_REPORT_INTERVAL: Duration = Duration::from_secs(1);
+/// A subscriber may use this much of its future rate allowance in a burst.
+const BURST_WINDOW: Duration = Duration::from_secs(120);
 
-/// On which terms somebody subscribes.
-pub(crate) struct Terms {
+/// A subscriber's tenant, permissions and limits.
+pub(crate) struct SubscriptionConfig {
     pub tenant: TenantId,
     pub may_see_calls: bool,
-    /// Without it, as fast as it reads.
+    /// The rate limit in events per minute. `None` is unlimited.
     pub per_minute: Option<u32>,
-    /// Its place among the subscribers of the doors.
-    pub place: Option<OwnedSemaphorePermit>,
+    /// The subscriber's slot in the `max_subscribers` limit. `None` for webhooks.
+    pub slot: Option<OwnedSemaphorePermit>,
 }
 
-/// The events of a tenant for one subscriber.
+/// One subscriber's stream of a tenant's events.
 pub struct Subscription {
-    terms: Terms,
+    config: SubscriptionConfig,
     cluster: SharedCluster,
-    seat: Seat,
-    taps: Taps,
+    reader: FeedReader,
+    check_taps: CheckTaps,
     source: Arc<str>,
     filter: Arc<Filter>,
     batch: Option<Batch>,
-    overtaking: Overtaking,
-    checks: Option<Listener>,
-    /// Until when all that was sent takes at its rate.
+    priority: PriorityLane,
+    checks: Option<CheckListener>,
+    /// Rate limiter state: the time when the events sent so far would finish at the steady rate.
     busy_until: Instant,
     bookmark_at: Instant,
     checks_at: Instant,
     gap_at: Instant,
 }
 
-/// What it wants of a page.
+/// The unsent events of a filtered feed page.
 struct Batch {
     feed: usize,
     events: VecDeque<(u64, Event)>,
-    end: Place,
+    end: EventPosition,
 }
 
-/// Why a router ends a stream.
+/// Why a router closes an event stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Closing {
-    /// The router stops.
+pub enum StreamCloseReason {
+    /// The router is shutting down.
     Shutdown,
-    /// The subscriber has not read, or not answered pings.
+    /// The subscriber stopped reading or responding to pings.
     Slow,
-    /// Its key has ended.
-    KeyEnded,
-    /// It sends too many messages.
+    /// The subscriber's API key is no longer valid.
+    KeyInvalidated,
+    /// The subscriber sent too many messages.
     Flood,
 }
 
 // === impl Subscription ===
 
 impl Subscription {
-    pub(crate) fn new(events: &Events, terms: Terms) -> Result<Subscription, Error> {
+    pub(crate) fn new(events: &Events, config: SubscriptionConfig) -> Result<Subscription, Error> {
         let cluster = events.hub.cluster.clone();
-        let known = cluster.known();
-        let tenant = known.catalog.tenants.get(&terms.tenant).ok_or(Error::NotReady)?;
-        let (seat, now) = (events.hub.seat(terms.tenant)?, Instant::now());
-        telemetry::subscribers(f64::from(u8::from(terms.place.is_some())));
+        let snapshot = cluster.snapshot();
+        let tenant = snapshot.catalog.tenants.get(&config.tenant).ok_or(Error::NotReady)?;
+        let (reader, now) = (events.hub.register(config.tenant)?, Instant::now());
+        telemetry::subscribers(f64::from(u8::from(config.slot.is_some())));
         Ok(Subscription {
             source: format!("/dnc/tenants/{}", tenant.name).into(),
-            terms,
+            config,
             cluster,
-            seat,
-            taps: events.taps.clone(),
+            reader,
+            check_taps: events.check_taps.clone(),
             filter: Arc::default(),
             batch: None,
-            overtaking: Overtaking::default(),
+            priority: PriorityLane::default(),
             checks: None,
             busy_until: now,
-            bookmark_at: now + BOOKMARK,
+            bookmark_at: now + BOOKMARK_INTERVAL,
             checks_at: now,
             gap_at: now,
         })
     }
 
-    /// Wants these events: behind a cursor, or else from where it is. It has all that is acknowledged after the answer, which it is
-    /// to be sent. After an error all stays as it was.
-    pub async fn set(&mut self, asked: &v1::SubscribeRequest) -> Result<Message, Error> {
-        let filter = Filter::read(&asked.filter.clone().unwrap_or_default(), self.terms.may_see_calls)?;
-        let places = match asked.cursor.as_str() {
-            "" if self.seat.cursor().is_empty() => self.seat.heads_known().await.map(|()| None)?,
+    /// Sets the filter, and resumes after the request's cursor or, without one, from the current position.
+    ///
+    /// Returns a confirmation to send to the subscriber. Every matching write acknowledged after that confirmation will
+    /// be delivered. On error, the subscription is unchanged.
+    pub async fn set(&mut self, request: &v1::SubscribeRequest) -> Result<Message, Error> {
+        let filter = Filter::parse(&request.filter.clone().unwrap_or_default(), self.config.may_see_calls)?;
+        let positions = match request.cursor.as_str() {
+            "" if self.reader.cursor().is_empty() => self.reader.wait_for_heads().await.map(|()| None)?,
             "" => None,
-            cursor => Some(cursor::read(cursor, &self.cluster.known().catalog)?),
+            cursor => Some(cursor::decode(cursor, &self.cluster.snapshot().catalog)?),
         };
-        self.want(filter, places);
-        Ok(self.say("dnc.stream.subscribed", json!({})))
+        self.apply_filter(filter, positions);
+        Ok(self.control_message("dnc.stream.subscribed", json!({})))
     }
 
-    /// Wants nothing from now on.
+    /// Clears the filter, which stops all events. Returns a confirmation to send to the subscriber.
     pub fn unset(&mut self) -> Message {
-        self.want(Filter::default(), None);
-        self.say("dnc.stream.unsubscribed", json!({}))
+        self.apply_filter(Filter::default(), None);
+        self.control_message("dnc.stream.unsubscribed", json!({}))
     }
 
-    fn want(&mut self, filter: Filter, places: Option<Vec<Place>>) {
-        let listen = || self.checks.take().unwrap_or_else(|| self.taps.listen(self.terms.tenant));
-        self.checks = filter.wants(Kind::Check).then(listen);
+    fn apply_filter(&mut self, filter: Filter, positions: Option<Vec<EventPosition>>) {
+        let listen = || self.checks.take().unwrap_or_else(|| self.check_taps.listen(self.config.tenant));
+        self.checks = filter.wants(EventKind::Check).then(listen);
         (self.filter, self.batch) = (Arc::new(filter), None);
-        self.overtaking = Overtaking::default();
-        self.seat.set(Arc::clone(&self.filter), places);
+        self.priority = PriorityLane::default();
+        self.reader.set(Arc::clone(&self.filter), positions);
     }
 
-    /// The most durable events that wait for it.
+    /// An upper bound on the number of durable events that are waiting to be sent.
     pub(crate) fn backlog(&self) -> u64 {
-        self.seat.backlog()
+        self.reader.backlog()
     }
 
-    /// An event from elsewhere as one of its messages, if its filter takes it.
-    pub(crate) fn adopt(&self, event: Event) -> Option<Message> {
-        self.filter.takes(&event).then(|| self.message(event))
+    /// Wraps an event from outside the feeds in a message for this subscriber, if it matches the filter.
+    pub(crate) fn message_if_matching(&self, event: Event) -> Option<Message> {
+        self.filter.matches(&event).then(|| self.message(event))
     }
 
-    /// Something about the stream itself. `data` is an object.
-    pub fn say(&self, kind: &'static str, data: Value) -> Message {
-        self.message(Event::now(Kind::Stream(kind), Severity::Low, data))
+    /// Builds a message about the stream itself. `data` must be a JSON object.
+    pub fn control_message(&self, kind: &'static str, data: Value) -> Message {
+        self.message(Event::now(EventKind::Stream(kind), Severity::Low, data))
     }
 
-    /// The last message. Those who are sent away together do not come back together.
-    pub fn closing(&self, why: Closing) -> Message {
-        telemetry::closed(why.as_str());
-        let retry_after_ms = (why != Closing::KeyEnded).then(|| rand::random_range(100..2_000));
-        self.say("dnc.stream.closing", json!({ "reason": why.as_str(), "retry_after_ms": retry_after_ms }))
+    /// Builds the final message. Its retry delay is random, so that clients that are disconnected together do not
+    /// reconnect together.
+    pub fn closing_message(&self, reason: StreamCloseReason) -> Message {
+        telemetry::stream_closed(reason.as_str());
+        let retry_after_ms = (reason != StreamCloseReason::KeyInvalidated).then(|| rand::random_range(100..2_000));
+        self.control_message(
+            "dnc.stream.closing",
+            json!({ "reason": reason.as_str(), "retry_after_ms": retry_after_ms }),
+        )
     }
 
-    /// The next message. Nothing is lost if it is not waited for to the end.
+    /// Waits for the next message. Cancel safe.
     pub async fn next(&mut self) -> Message {
         loop {
-            // Checks can come faster than they are read, for ever.
+            // Poll the feeds first. Checks can arrive faster than they are read indefinitely, which would starve
+            // durable events.
             if self.checks.is_some() && self.batch.is_none() {
-                self.batch = self.seat.next_page().now_or_never().map(Batch::from);
+                self.batch = self.reader.next_page().now_or_never().map(Batch::from);
             }
             let now = Instant::now();
-            if let Some(event) = self.durable(now).or_else(|| self.check(now)) {
-                telemetry::sent(event.about.kind.as_str());
-                self.bookmark_at = now + BOOKMARK;
+            if let Some(event) = self.next_durable(now).or_else(|| self.next_check(now)) {
+                telemetry::event_sent(event.details.kind.as_str());
+                self.bookmark_at = now + BOOKMARK_INTERVAL;
                 return self.message(event);
             }
             if now >= self.bookmark_at {
-                self.bookmark_at = now + BOOKMARK;
-                return self.say("dnc.stream.bookmark", json!({}));
+                self.bookmark_at = now + BOOKMARK_INTERVAL;
+                return self.control_message("dnc.stream.bookmark", json!({}));
             }
-            let paced = self.batch.is_some().then(|| now + self.wait(now));
+            let send_at = self.batch.is_some().then(|| now + self.throttle_delay(now));
             let gap = self.checks.as_ref().filter(|checks| checks.missed > 0).map(|_| self.gap_at);
-            let until = [paced, gap].into_iter().flatten().fold(self.bookmark_at, Instant::min);
+            let until = [send_at, gap].into_iter().flatten().fold(self.bookmark_at, Instant::min);
             let (listener, checks_at) = (&mut self.checks, self.checks_at);
             let more_checks = async {
                 let Some(listener) = listener else { return pending().await };
                 sleep_until(checks_at).await;
-                listener.grown().await;
+                listener.changed().await;
             };
             tokio::select! {
                 biased;
-                page = self.seat.next_page(), if paced.is_none() => self.batch = Some(page.into()),
-                () = more_checks => self.checks_at = Instant::now() + CHECKS,
+                page = self.reader.next_page(), if send_at.is_none() => self.batch = Some(page.into()),
+                () = more_checks => self.checks_at = Instant::now() + CHECK_POLL_INTERVAL,
                 () = sleep_until(until) => {}
             }
         }
     }
 
-    /// The next event that goes ahead, or else of the batch, if its rate allows one. A batch that is left has an event.
-    fn durable(&mut self, now: Instant) -> Option<Event> {
-        let may_send = self.wait(now).is_zero();
-        self.overtaking.update(&self.seat, &self.cluster, &self.filter);
-        let mut next = if may_send { self.overtaking.next(&self.seat) } else { None };
+    /// Returns the next priority event, or else the next event of the batch, if the rate limit allows. Never leaves an
+    /// empty batch.
+    fn next_durable(&mut self, now: Instant) -> Option<Event> {
+        let may_send = self.throttle_delay(now).is_zero();
+        self.priority.update(&self.reader, &self.cluster, &self.filter);
+        let mut next = if may_send { self.priority.next(&self.reader) } else { None };
         while next.is_none() {
             let batch = self.batch.as_mut()?;
             let (feed, end) = (batch.feed, batch.end);
             let popped = if may_send { batch.events.pop_front() } else { None };
             if batch.events.is_empty() {
-                self.seat.passed(feed, end, true);
+                self.reader.advance(feed, end, true);
                 self.batch = None;
             } else if let Some((after, _)) = popped {
-                self.seat.passed(feed, Place { after, ..end }, false);
+                self.reader.advance(feed, EventPosition { after, ..end }, false);
             }
             let (after, event) = popped?;
-            let was_sent = event.about.kind != Kind::Gap && self.overtaking.was_sent(feed, Place { after, ..end });
+            let was_sent =
+                event.details.kind != EventKind::Gap && self.priority.take_sent(feed, EventPosition { after, ..end });
             next = (!was_sent).then_some(event);
         }
-        self.spend(now);
+        self.consume_allowance(now);
         next
     }
 
-    /// The next check, or how many were left out. They leave half of a burst to durable events.
-    fn check(&mut self, now: Instant) -> Option<Event> {
-        let may_send = self.busy_until < now + BURST / 2;
+    /// Returns the next check event, or a gap event that counts the dropped ones. Half of the burst is reserved for
+    /// durable events.
+    fn next_check(&mut self, now: Instant) -> Option<Event> {
+        let may_send = self.busy_until < now + BURST_WINDOW / 2;
         let listener = self.checks.as_mut()?;
         if listener.missed > 0 && now >= self.gap_at {
-            self.gap_at = now + GAPS;
+            self.gap_at = now + GAP_REPORT_INTERVAL;
             let data = json!({ "of": "checks", "cause": "dropped", "count": std::mem::take(&mut listener.missed) });
-            return Some(Event::now(Kind::Gap, Severity::Low, data));
+            return Some(Event::now(EventKind::Gap, Severity::Low, data));
         }
-        while let Some(event) = listener.next() {
-            match self.filter.takes(&event) {
+        while let Some(event) = listener.try_next() {
+            match self.filter.matches(&event) {
                 true if may_send => {
-                    self.spend(now);
+                    self.consume_allowance(now);
                     return Some(event);
                 }
                 is_wanted => listener.missed += u64::from(is_wanted),
@@ -232,49 +245,49 @@ impl Subscription {
         None
     }
 
-    /// How long until its rate allows another event.
-    fn wait(&self, now: Instant) -> Duration {
-        (self.busy_until + self.each()).saturating_duration_since(now + BURST)
+    /// How long until the rate limit allows another event.
+    fn throttle_delay(&self, now: Instant) -> Duration {
+        (self.busy_until + self.event_interval()).saturating_duration_since(now + BURST_WINDOW)
     }
 
-    fn spend(&mut self, now: Instant) {
-        self.busy_until = self.busy_until.max(now) + self.each();
+    fn consume_allowance(&mut self, now: Instant) {
+        self.busy_until = self.busy_until.max(now) + self.event_interval();
     }
 
-    fn each(&self) -> Duration {
-        self.terms.per_minute.map_or(Duration::ZERO, |events| Duration::from_secs(60) / events)
+    fn event_interval(&self) -> Duration {
+        self.config.per_minute.map_or(Duration::ZERO, |events| Duration::from_secs(60) / events)
     }
 
     fn message(&self, event: Event) -> Message {
-        Message { event, source: Arc::clone(&self.source), cursor: self.seat.cursor() }
+        Message { event, source: Arc::clone(&self.source), cursor: self.reader.cursor() }
     }
 }
 
 impl Drop for Subscription {
     fn drop(&mut self) {
-        telemetry::subscribers(-f64::from(u8::from(self.terms.place.is_some())));
+        telemetry::subscribers(-f64::from(u8::from(self.config.slot.is_some())));
     }
 }
 
 // === impl Batch ===
 
-impl From<(usize, Page)> for Batch {
-    fn from((feed, page): (usize, Page)) -> Batch {
-        let events = page.gap.map(|gap| (page.begin.after, gap)).into_iter().chain(page.events).collect();
+impl From<(usize, EventPage)> for Batch {
+    fn from((feed, page): (usize, EventPage)) -> Batch {
+        let events = page.gap.map(|gap| (page.start.after, gap)).into_iter().chain(page.events).collect();
         Batch { feed, events, end: page.end }
     }
 }
 
-// === impl Closing ===
+// === impl StreamCloseReason ===
 
-impl Closing {
-    /// The word for it in messages, records and metrics.
+impl StreamCloseReason {
+    /// The name used in messages, audit records and metrics.
     pub fn as_str(self) -> &'static str {
         match self {
-            Closing::Shutdown => "shutdown",
-            Closing::Slow => "slow",
-            Closing::KeyEnded => "key_ended",
-            Closing::Flood => "flood",
+            StreamCloseReason::Shutdown => "shutdown",
+            StreamCloseReason::Slow => "slow",
+            StreamCloseReason::KeyInvalidated => "key_ended",
+            StreamCloseReason::Flood => "flood",
         }
     }
 }

@@ -1,40 +1,41 @@
-//! What is counted of events.
+//! Metrics for event streams and webhooks.
 
 use metrics::{counter, gauge};
 
-/// A subscriber has come, or gone.
-pub fn subscribers(by: f64) {
-    gauge!("dnc_event_subscribers").increment(by);
+/// Adjusts the gauge of connected subscribers.
+pub fn subscribers(delta: f64) {
+    gauge!("dnc_event_subscribers").increment(delta);
 }
 
-/// An event of this type was handed to a subscriber.
-pub fn sent(kind: &'static str) {
+/// Counts an event sent to a subscriber, by type.
+pub fn event_sent(kind: &'static str) {
     counter!("dnc_events_sent_total", "type" => kind).increment(1);
 }
 
-/// The router has ended a stream.
-pub fn closed(why: &'static str) {
-    counter!("dnc_event_streams_closed_total", "why" => why).increment(1);
+/// Counts a stream that the router closed, by reason.
+pub fn stream_closed(reason: &'static str) {
+    counter!("dnc_event_streams_closed_total", "why" => reason).increment(1);
 }
 
-/// An attempt to deliver an event was `taken`, or has `failed`.
-pub fn attempt(outcome: &'static str) {
+/// Counts a webhook delivery attempt. `outcome` is `taken` (accepted) or `failed`.
+pub fn delivery_attempt(outcome: &'static str) {
     counter!("dnc_webhook_attempts_total", "outcome" => outcome).increment(1);
 }
 
-/// So many outbound webhooks are `failing` or `paused`, or have `missed_events`.
+/// Sets the number of outbound webhooks in `state`: `failing`, `paused` or `missed_events`.
 pub fn webhooks(state: &'static str, count: usize) {
     gauge!("dnc_webhooks", "state" => state).set(count as f64);
 }
 
-/// The events that wait for all webhooks, the age of the oldest in seconds, and the parked events.
+/// Sets the gauges across all webhooks: undelivered events, the age of the oldest, and parked events (set aside after a
+/// rejection).
 pub fn webhook_backlog(events: u64, age_s: u64, parked: u64) {
     gauge!("dnc_webhook_backlog_events").set(events as f64);
     gauge!("dnc_webhook_backlog_age_seconds").set(age_s as f64);
     gauge!("dnc_webhook_parked_events").set(parked as f64);
 }
 
-/// What has become of a request of a provider, or of a message in it.
+/// Counts the outcome of an inbound webhook request, or of one text message in it.
 pub fn inbound(outcome: &'static str) {
     counter!("dnc_inbound_messages_total", "outcome" => outcome).increment(1);
 }

@@ -1,8 +1,8 @@
-//! Subscriptions, on a cluster in one map and a clock that waits for nothing.
+//! Subscription tests, using an in-memory cluster and a paused clock.
 
 use std::time::Duration;
 
-use dnc_cluster::testing::{Fake, clear, listed, number};
+use dnc_cluster::testing::{FakeCluster, clear, listed, number};
 use dnc_core::catalog::Change;
 use dnc_core::feed::{FeedEntry, OptOutChange, OptOutState};
 use dnc_core::ids::{RegistryId, RequestId, ShardId};
@@ -14,26 +14,28 @@ use tokio::time::Instant;
 
 use super::*;
 
-pub fn events(fake: &Fake, options: &EventOptions) -> Events {
+pub fn events(fake: &FakeCluster, options: &EventOptions) -> Events {
     Events::new(fake.shared(), options, CancellationToken::new())
 }
 
-/// Opt-outs of some lines of an area, in one entry of one shard.
-pub fn publish(fake: &Fake, tenant: TenantId, area: u32, lines: std::ops::Range<u32>) {
+/// Publishes one feed entry with an opt-out for each number `AREA-555-LINE`.
+pub fn publish(fake: &FakeCluster, tenant: TenantId, area: u32, lines: std::ops::Range<u32>) {
     publish_as(fake, tenant, area, lines, OptOutState::Added);
 }
 
-/// The same for any change of them.
-pub fn publish_as(fake: &Fake, tenant: TenantId, area: u32, lines: std::ops::Range<u32>, state: OptOutState) {
+/// Like `publish`, but for any opt-out state.
+pub fn publish_as(fake: &FakeCluster, tenant: TenantId, area: u32, lines: std::ops::Range<u32>, state: OptOutState) {
     let (scope, origin) = (Scope::Tenant, Origin::Consumer);
     let change =
         OptOutChange { tenant, registry: RegistryId(2), scope, origin, expires_ms: None, state, others_remain: None };
     let mut entry = FeedEntry { at_ms: 1_000, items: Vec::new() };
-    lines.for_each(|line| entry.add(change.clone(), number(&format!("{area}555{line:04}")), RequestId(line.into())));
+    lines.for_each(|line| {
+        entry.add_opt_out(change.clone(), number(&format!("{area}555{line:04}")), RequestId(line.into()))
+    });
     fake.publish(ShardId(area % 16), entry);
 }
 
-fn of_role(role: Role) -> Principal {
+fn principal_with(role: Role) -> Principal {
     Principal { role, ..Principal::admin("test") }
 }
 
@@ -42,13 +44,13 @@ fn request(filter: Value, cursor: &str) -> v1::SubscribeRequest {
 }
 
 async fn subscribe(events: &Events, role: Role, filter: Value, cursor: &str) -> Subscription {
-    let mut subscription = events.subscribe(DEFAULT_TENANT_ID, &of_role(role)).expect("a place");
+    let mut subscription = events.subscribe(DEFAULT_TENANT_ID, &principal_with(role)).expect("a free subscriber slot");
     subscription.set(&request(filter, cursor)).await.expect("a filter and a cursor");
     subscription
 }
 
-/// All that comes before the next bookmark, and that one's cursor.
-async fn all(subscription: &mut Subscription) -> (Vec<Value>, String) {
+/// Returns the events before the next bookmark (the message sent on an idle stream), and the bookmark's cursor.
+async fn drain(subscription: &mut Subscription) -> (Vec<Value>, String) {
     let mut events = Vec::new();
     loop {
         match subscription.next().await {
@@ -58,69 +60,74 @@ async fn all(subscription: &mut Subscription) -> (Vec<Value>, String) {
     }
 }
 
-fn each<'a>(events: &'a [Value], field: &str) -> Vec<&'a str> {
+fn field_values<'a>(events: &'a [Value], field: &str) -> Vec<&'a str> {
     events.iter().map(|event| event.pointer(field).and_then(Value::as_str).unwrap_or("-")).collect()
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_subscriber_has_what_comes_later_for_its_tenant_and_fits_its_filter_as_cloud_events() {
-    let fake = Fake::upgraded();
+async fn subscriber_receives_new_matching_events_of_its_tenant() {
+    let fake = FakeCluster::upgraded();
     publish(&fake, DEFAULT_TENANT_ID, 201, 0..1);
     let filter =
         json!({ "phone_patterns": [r"^\+1201.*", r"^\+1\d+7$"], "providers": ["federal_dnc"], "severities": ["high"] });
     let mut subscription = subscribe(&events(&fake, &EventOptions::default()), Role::Admin, filter, "").await;
-    publish(&fake, fake.tenant("other"), 201, 1..2);
+    publish(&fake, fake.create_tenant("other"), 201, 1..2);
     publish(&fake, DEFAULT_TENANT_ID, 201, 2..3);
     publish(&fake, DEFAULT_TENANT_ID, 217, 0..12);
-    let (got, _) = all(&mut subscription).await;
-    assert_eq!(each(&got, "/subject"), ["+12015550002", "+12175550007"]);
+    let (received, _) = drain(&mut subscription).await;
+    assert_eq!(field_values(&received, "/subject"), ["+12015550002", "+12175550007"]);
     let expected = json!({
-        "specversion": "1.0", "id": got[0]["id"], "source": "/dnc/tenants/default", "type": "dnc.number.suppressed",
-        "time": "1970-01-01T00:00:01Z", "subject": "+12015550002", "severity": "HIGH", "cursor": got[0]["cursor"],
+        "specversion": "1.0", "id": received[0]["id"], "source": "/dnc/tenants/default", "type": "dnc.number.suppressed",
+        "time": "1970-01-01T00:00:01Z", "subject": "+12015550002", "severity": "HIGH", "cursor": received[0]["cursor"],
         "data": {
             "phone_number": "+12015550002", "suppression_id": RequestId(2).to_string(), "registry": "internal", "scope": "tenant",
             "origin": "consumer", "expires_at": null,
         },
     });
-    assert_eq!(got[0], expected);
+    assert_eq!(received[0], expected);
 
     subscription.set(&request(json!({ "phone_patterns": [r"^\+1303"] }), "")).await.expect("a filter");
     publish(&fake, DEFAULT_TENANT_ID, 201, 3..4);
     publish(&fake, DEFAULT_TENANT_ID, 303, 0..1);
-    assert_eq!(each(&all(&mut subscription).await.0, "/subject"), ["+13035550000"]);
+    assert_eq!(field_values(&drain(&mut subscription).await.0, "/subject"), ["+13035550000"]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_cursor_of_any_event_gives_all_later_ones_with_the_same_ids_on_another_router() {
-    let (fake, options) = (Fake::upgraded(), EventOptions::default());
+async fn cursor_resumes_on_another_router_with_the_same_ids() {
+    let (fake, options) = (FakeCluster::upgraded(), EventOptions::default());
     let mut first = subscribe(&events(&fake, &options), Role::Admin, json!({}), "").await;
-    // More than a router holds of one feed.
+    // More events than a router buffers for one feed.
     for (area, lines) in [(201, 0..3_000), (202, 0..3), (201, 3_000..5_000), (203, 0..100)] {
         publish(&fake, DEFAULT_TENANT_ID, area, lines);
     }
-    let (got, _) = all(&mut first).await;
-    assert_eq!(got.len(), 5_103);
+    let (received, _) = drain(&mut first).await;
+    assert_eq!(received.len(), 5_103);
     let other = events(&fake, &options);
-    for at in [0, 63, 64, 2_999, 5_000, 5_102] {
-        let (later, _) = all(&mut subscribe(&other, Role::Admin, json!({}), each(&got, "/cursor")[at]).await).await;
-        let [mut due, mut ids] = [each(&got[at + 1..], "/id"), each(&later, "/id")];
-        due.sort_unstable();
+    for index in [0, 63, 64, 2_999, 5_000, 5_102] {
+        let (later, _) =
+            drain(&mut subscribe(&other, Role::Admin, json!({}), field_values(&received, "/cursor")[index]).await)
+                .await;
+        let [mut expected, mut ids] = [field_values(&received[index + 1..], "/id"), field_values(&later, "/id")];
+        expected.sort_unstable();
         ids.sort_unstable();
-        assert!(due == ids, "behind event {at}: {} of {}", ids.len(), due.len());
+        assert!(expected == ids, "after event {index}: {} of {}", ids.len(), expected.len());
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_not_kept_any_more_is_a_gap_and_a_foreign_cursor_is_refused() {
-    let (fake, options) = (Fake::upgraded(), EventOptions::default());
-    let (_, cursor) = all(&mut subscribe(&events(&fake, &options), Role::Admin, json!({}), "").await).await;
+async fn expired_events_report_a_gap_and_foreign_cursor_is_rejected() {
+    let (fake, options) = (FakeCluster::upgraded(), EventOptions::default());
+    let (_, cursor) = drain(&mut subscribe(&events(&fake, &options), Role::Admin, json!({}), "").await).await;
     publish(&fake, DEFAULT_TENANT_ID, 201, 0..5);
     fake.trim_feed(ShardId(201 % 16));
     publish(&fake, DEFAULT_TENANT_ID, 201, 5..6);
     let mut later = subscribe(&events(&fake, &options), Role::Admin, json!({}), &cursor).await;
-    let (got, _) = all(&mut later).await;
-    assert_eq!((each(&got, "/data/cause"), each(&got, "/subject")), (vec!["expired", "-"], vec!["-", "+12015550005"]));
-    let foreign = cursor::write(7, [cursor::Place::default(); 18]);
+    let (received, _) = drain(&mut later).await;
+    assert_eq!(
+        (field_values(&received, "/data/cause"), field_values(&received, "/subject")),
+        (vec!["expired", "-"], vec!["-", "+12015550005"])
+    );
+    let foreign = cursor::encode(7, [cursor::EventPosition::default(); 18]);
     assert!(matches!(later.set(&request(json!({}), &foreign)).await, Err(Error::OtherCluster)));
     for bad in [&cursor[..cursor.len() - 4], "?", "AQ"] {
         assert!(matches!(later.set(&request(json!({}), bad)).await, Err(Error::Invalid(_))), "{bad}");
@@ -128,44 +135,50 @@ async fn what_is_not_kept_any_more_is_a_gap_and_a_foreign_cursor_is_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn beyond_its_rate_a_subscriber_waits_for_durable_events_and_loses_none() {
-    let fake = Fake::upgraded();
+async fn rate_limit_delays_durable_events_without_loss() {
+    let fake = FakeCluster::upgraded();
     let mut dialer = subscribe(&events(&fake, &EventOptions::default()), Role::Telephony, json!({}), "").await;
     publish(&fake, DEFAULT_TENANT_ID, 201, 0..300);
-    let began = Instant::now();
+    let started = Instant::now();
     for (line, seconds) in (0..300).map(|line| (line, if line < 200 { 0.0 } else { f64::from(line - 199) * 0.6 })) {
         assert_eq!(v1::Event::from(dialer.next().await).phone_number, format!("+1201555{line:04}"));
-        assert!((began.elapsed().as_secs_f64() - seconds).abs() < 0.1, "{line} after {:?}", began.elapsed());
+        assert!((started.elapsed().as_secs_f64() - seconds).abs() < 0.1, "{line} after {:?}", started.elapsed());
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn checks_need_the_permission_and_those_that_are_left_out_are_counted() {
-    let fake = Fake::upgraded();
+async fn check_events_need_permission_and_drops_are_counted() {
+    let fake = FakeCluster::upgraded();
     let events = events(&fake, &EventOptions { max_subscribers: 2, ..EventOptions::default() });
-    let wanted = || json!({ "event_types": ["dnc.check.performed"], "providers": ["federal"] });
+    let filter = || json!({ "event_types": ["dnc.check.performed"], "providers": ["federal"] });
     let mut dialer = subscribe(&events, Role::Telephony, json!({}), "").await;
-    assert!(matches!(dialer.set(&request(wanted(), "")).await, Err(Error::NotTheirs)) && !events.taps.any());
-    let mut officer = subscribe(&events, Role::Compliance, wanted(), "").await;
-    assert!(matches!(events.subscribe(DEFAULT_TENANT_ID, &of_role(Role::Admin)), Err(Error::Full)));
-    let judged = [listed("federal"), clear("federal")];
-    let checks = (0..2_500).map(|at| (number("2015550100"), &judged[at % 2], "c-1"));
-    events.taps.tell(DEFAULT_TENANT_ID, 2_500, checks, 0, &fake.known().catalog);
-    let (got, _) = all(&mut officer).await;
-    assert_eq!((got.len(), &each(&got, "/data/verdict")[..2]), (1_001, &["LISTED", "CLEAR"][..]));
-    assert_eq!(got[1_000]["data"], json!({ "of": "checks", "cause": "dropped", "count": 1_500 }));
+    assert!(
+        matches!(dialer.set(&request(filter(), "")).await, Err(Error::PermissionDenied))
+            && !events.check_taps.has_listeners()
+    );
+    let mut officer = subscribe(&events, Role::Compliance, filter(), "").await;
+    assert!(matches!(
+        events.subscribe(DEFAULT_TENANT_ID, &principal_with(Role::Admin)),
+        Err(Error::TooManySubscribers)
+    ));
+    let evaluations = [listed("federal"), clear("federal")];
+    let checks = (0..2_500).map(|index| (number("2015550100"), &evaluations[index % 2], "c-1"));
+    events.check_taps.publish(DEFAULT_TENANT_ID, 2_500, checks, 0, &fake.snapshot().catalog);
+    let (received, _) = drain(&mut officer).await;
+    assert_eq!((received.len(), &field_values(&received, "/data/verdict")[..2]), (1_001, &["LISTED", "CLEAR"][..]));
+    assert_eq!(received[1_000]["data"], json!({ "of": "checks", "cause": "dropped", "count": 1_500 }));
     drop(officer);
-    assert!(!events.taps.any() && events.info(&of_role(Role::Admin)).subscribers == 1);
+    assert!(!events.check_taps.has_listeners() && events.info(&principal_with(Role::Admin)).subscribers == 1);
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_opt_out_does_not_wait_behind_checks_that_keep_coming() {
-    let fake = Fake::upgraded();
+async fn check_events_do_not_starve_opt_outs() {
+    let fake = FakeCluster::upgraded();
     let events = events(&fake, &EventOptions::default());
-    let wanted = json!({ "event_types": ["dnc.check.performed", "dnc.number.suppressed"] });
-    let (mut officer, judged) = (subscribe(&events, Role::Compliance, wanted, "").await, clear("federal"));
-    let checks = (0..100).map(|_| (number("2015550100"), &judged, ""));
-    events.taps.tell(DEFAULT_TENANT_ID, 100, checks, 0, &fake.known().catalog);
+    let filter = json!({ "event_types": ["dnc.check.performed", "dnc.number.suppressed"] });
+    let (mut officer, evaluation) = (subscribe(&events, Role::Compliance, filter, "").await, clear("federal"));
+    let checks = (0..100).map(|_| (number("2015550100"), &evaluation, ""));
+    events.check_taps.publish(DEFAULT_TENANT_ID, 100, checks, 0, &fake.snapshot().catalog);
     publish(&fake, DEFAULT_TENANT_ID, 201, 0..1);
     let mut kinds = Vec::new();
     for _ in 0..10 {
@@ -176,19 +189,19 @@ async fn an_opt_out_does_not_wait_behind_checks_that_keep_coming() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_tenant_leaves_places_to_the_others() {
-    let (fake, by) = (Fake::upgraded(), of_role(Role::Telephony));
+async fn one_tenant_cannot_take_all_subscriber_slots() {
+    let (fake, principal) = (FakeCluster::upgraded(), principal_with(Role::Telephony));
     let (events, other) =
-        (events(&fake, &EventOptions { max_subscribers: 5, ..EventOptions::default() }), fake.tenant("other"));
-    let taken: Vec<_> = (0..5).filter_map(|_| events.subscribe(DEFAULT_TENANT_ID, &by).ok()).collect();
-    assert!(taken.len() == 3 && events.subscribe(other, &by).is_ok());
+        (events(&fake, &EventOptions { max_subscribers: 5, ..EventOptions::default() }), fake.create_tenant("other"));
+    let admitted: Vec<_> = (0..5).filter_map(|_| events.subscribe(DEFAULT_TENANT_ID, &principal).ok()).collect();
+    assert!(admitted.len() == 3 && events.subscribe(other, &principal).is_ok());
 }
 
 #[tokio::test(start_paused = true)]
-async fn syncs_tell_of_new_lists_and_of_each_change_in_how_their_source_stands() {
-    let fake = Fake::upgraded();
+async fn syncs_emit_list_and_provider_status_events() {
+    let fake = FakeCluster::upgraded();
     let mut subscription = subscribe(&events(&fake, &EventOptions::default()), Role::Admin, json!({}), "").await;
-    let registry = fake.known().catalog.registry_named("federal").expect("a registry").id;
+    let registry = fake.snapshot().catalog.registry_named("federal").expect("a registry").id;
     for (sync, outcome) in (1..).zip([Outcome::Done, Outcome::Skipped, Outcome::Failed, Outcome::Failed, Outcome::Done])
     {
         let (trigger, version, message) = (Trigger::Schedule, None, "a URL with a secret".into());
@@ -207,38 +220,42 @@ async fn syncs_tell_of_new_lists_and_of_each_change_in_how_their_source_stands()
         fake.change(Change::EndSync { registry, record, next_ms: None });
         tokio::time::advance(Duration::from_millis(50)).await;
     }
-    let (got, _) = all(&mut subscription).await;
+    let (received, _) = drain(&mut subscription).await;
     assert_eq!(
-        each(&got, "/type"),
+        field_values(&received, "/type"),
         ["dnc.list.synced", "dnc.provider.status", "dnc.list.synced", "dnc.provider.status"]
     );
-    assert_eq!(each(&got, "/data/status"), ["-", "failing", "-", "ok"]);
-    assert!(!json!(got).to_string().contains("secret"));
+    assert_eq!(field_values(&received, "/data/status"), ["-", "failing", "-", "ok"]);
+    assert!(!json!(received).to_string().contains("secret"));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_list_that_expires_soon_is_one_event_a_day_however_many_routers_notice() {
-    let fake = Fake::upgraded();
-    let mut catalog = fake.known().catalog.clone();
+async fn expiring_list_emits_one_daily_event_across_routers() {
+    let fake = FakeCluster::upgraded();
+    let mut catalog = fake.snapshot().catalog.clone();
     dnc_cluster::testing::activate(&mut catalog);
     let federal = catalog.registries.values_mut().next().expect("a registry");
     federal.settings.max_age_days = 7;
-    fake.begin_with(catalog);
+    fake.set_catalog(catalog);
     let filter = json!({ "event_types": ["dnc.list.expiring"] });
     let mut subscription = subscribe(&events(&fake, &EventOptions::default()), Role::Telephony, filter, "").await;
-    let routers = [(); 2].map(|()| tokio::spawn(dnc_lists::sync::tell_ages(fake.shared(), CancellationToken::new())));
-    let mut got = Vec::new();
+    let routers =
+        [(); 2].map(|()| tokio::spawn(dnc_lists::sync::monitor_ages(fake.shared(), CancellationToken::new())));
+    let mut received = Vec::new();
     let end = tokio::time::Instant::now() + Duration::from_secs(180);
     while tokio::time::Instant::now() < end {
-        got.extend(all(&mut subscription).await.0);
+        received.extend(drain(&mut subscription).await.0);
     }
-    assert_eq!((each(&got, "/data/registry"), &got[0]["data"]["stale_in_days"]), (vec!["federal"], &json!(7)));
+    assert_eq!(
+        (field_values(&received, "/data/registry"), &received[0]["data"]["stale_in_days"]),
+        (vec!["federal"], &json!(7))
+    );
     routers.iter().for_each(tokio::task::JoinHandle::abort);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_opt_out_overtakes_a_backlog_behind_its_own_numbers_events_and_a_reconnect_loses_nothing() {
-    let fake = Fake::upgraded();
+async fn new_opt_out_overtakes_backlog_in_per_number_order_without_loss() {
+    let fake = FakeCluster::upgraded();
     let events = events(&fake, &EventOptions::default());
     let mut subscription = subscribe(&events, Role::Telephony, json!({}), "").await;
     publish(&fake, DEFAULT_TENANT_ID, 201, 0..500);
@@ -251,38 +268,38 @@ async fn a_new_opt_out_overtakes_a_backlog_behind_its_own_numbers_events_and_a_r
     let (tenant, registry) = (DEFAULT_TENANT_ID, RegistryId(2));
     let change = OptOutChange { tenant, registry, scope, origin, expires_ms: None, state, others_remain: None };
     let mut entry = FeedEntry { at_ms: 2_000, items: Vec::new() };
-    entry.add(change, number("2015550499"), RequestId(7_000));
+    entry.add_opt_out(change, number("2015550499"), RequestId(7_000));
     fake.publish(ShardId(201 % 16), entry);
-    let (began, mut own) = (Instant::now(), Vec::new());
-    while own.len() < 2 {
+    let (started, mut prioritized) = (Instant::now(), Vec::new());
+    while prioritized.len() < 2 {
         let message = subscription.next().await;
         seen.insert(message.id());
         if message.event.number == Some(number("2015550499")) {
-            own.push(message);
+            prioritized.push(message);
         }
     }
-    assert_eq!(own.iter().map(|message| message.event.key).collect::<Vec<_>>(), [499, 7_000]);
-    assert!(began.elapsed() < Duration::from_secs(3), "two events at 100 a minute took {:?}", began.elapsed());
+    assert_eq!(prioritized.iter().map(|message| message.event.key).collect::<Vec<_>>(), [499, 7_000]);
+    assert!(started.elapsed() < Duration::from_secs(3), "two events at 100 a minute took {:?}", started.elapsed());
 
-    let (rest, _) = all(&mut subscription).await;
+    let (rest, _) = drain(&mut subscription).await;
     assert_eq!(seen.len() + rest.len(), 501, "without a reconnect, each event comes once");
-    let (again, _) = all(&mut subscribe(&events, Role::Admin, json!({}), &own[1].cursor).await).await;
-    seen.extend(each(&again, "/id").into_iter().map(String::from));
+    let (redelivered, _) = drain(&mut subscribe(&events, Role::Admin, json!({}), &prioritized[1].cursor).await).await;
+    seen.extend(field_values(&redelivered, "/id").into_iter().map(String::from));
     assert_eq!(seen.len(), 501);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_time_is_found_in_a_feed() {
-    let fake = Fake::upgraded();
+async fn position_at_finds_first_event_since_a_time() {
+    let fake = FakeCluster::upgraded();
     publish(&fake, DEFAULT_TENANT_ID, 201, 0..5);
     let feed = feeds::Feed::Shard(ShardId(201 % 16), dnc_core::feed::Topic::OptOuts);
     for (since_ms, after) in [(0, 0), (1_000, 0), (1_001, 5)] {
-        assert_eq!(feed.place_at(&fake.shared(), since_ms).await.map(|place| place.after), Some(after));
+        assert_eq!(feed.position_at(&fake.shared(), since_ms).await.map(|position| position.after), Some(after));
     }
 }
 
 #[test]
-fn a_bad_filter_is_refused_without_being_repeated() {
+fn invalid_filter_is_rejected_without_echoing_it() {
     let many = vec!["a"; 17];
     for bad in [
         json!({ "event_types": ["dnc.number.added"] }),
@@ -291,8 +308,8 @@ fn a_bad_filter_is_refused_without_being_repeated() {
         json!({ "phone_patterns": ["+12015550100("] }),
         json!({ "phone_patterns": ["(.{99}){999}"] }),
     ] {
-        let why =
-            filter::Filter::read(&serde_json::from_value(bad.clone()).expect("a filter"), true).expect_err("it is bad");
-        assert!(matches!(why, Error::Invalid(_)) && !why.to_string().contains("555"), "{bad}: {why}");
+        let error = filter::Filter::parse(&serde_json::from_value(bad.clone()).expect("a filter"), true)
+            .expect_err("the filter is invalid");
+        assert!(matches!(error, Error::Invalid(_)) && !error.to_string().contains("555"), "{bad}: {error}");
     }
 }

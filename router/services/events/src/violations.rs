@@ -1,4 +1,5 @@
-//! Violations on their way from this router's gate into their feed. The gate waits for nothing.
+//! Queues the compliance violations seen at this router's call gate, and writes them to their event feed in the
+//! background. The gate never waits.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -8,74 +9,76 @@ use dnc_clock::now_ms;
 use dnc_cluster::SharedCluster;
 use dnc_cluster::shares::{Account, Permit, Shares};
 use dnc_core::command::{MAX_BATCH, ShardCommand};
-use dnc_core::feed::{FeedEntry, Item, LEVEL, VIOLATIONS_SHARD, Violation};
+use dnc_core::feed::{FeedEntry, FeedItem, LEVEL, VIOLATIONS_SHARD, Violation};
 use dnc_core::ids::TenantId;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
-/// Most that wait; more are counted for a gap.
-const MAX_WAITING: usize = 20_000;
-/// Time for one write, and the pause after it: those that come meanwhile go together.
-const WRITE: Duration = Duration::from_secs(2);
-const PAUSE: Duration = Duration::from_millis(10);
+/// Violations beyond this are dropped, and their count is published as a gap event.
+const MAX_QUEUED: usize = 20_000;
+/// The time limit for a write. Violations that arrive during it or the following `BATCH_DELAY` form the next batch.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
+const BATCH_DELAY: Duration = Duration::from_millis(10);
 
-/// Takes violations. Clones share it.
+/// A bounded queue of violations to publish. Clones share the queue.
 #[derive(Clone)]
-pub struct Violations {
+pub struct ViolationQueue {
     cluster: SharedCluster,
-    waiting: Arc<Mutex<Waiting>>,
+    queue: Arc<Mutex<QueueState>>,
     capacity: Arc<Shares>,
     wake: Arc<Notify>,
 }
 
 #[derive(Default)]
-struct Waiting {
-    items: VecDeque<(Item, Option<Permit>)>,
+struct QueueState {
+    items: VecDeque<(FeedItem, Option<Permit>)>,
     dropped: BTreeMap<TenantId, u64>,
 }
 
-// === impl Violations ===
+// === impl ViolationQueue ===
 
-impl Violations {
-    /// For this cluster.
-    pub fn new(cluster: SharedCluster) -> Violations {
-        Violations { cluster, waiting: Arc::default(), capacity: Shares::new(MAX_WAITING), wake: Arc::default() }
+impl ViolationQueue {
+    /// Creates an empty queue. [`Self::run`] drains it.
+    pub fn new(cluster: SharedCluster) -> ViolationQueue {
+        ViolationQueue { cluster, queue: Arc::default(), capacity: Shares::new(MAX_QUEUED), wake: Arc::default() }
     }
 
-    /// Takes one, if the cluster has feeds.
-    pub fn add(&self, violation: Violation) {
-        let known = self.cluster.known();
-        if known.catalog.level < LEVEL {
+    /// Queues a violation. Does nothing if the cluster's feature level has no event feeds.
+    pub fn push(&self, violation: Violation) {
+        let snapshot = self.cluster.snapshot();
+        if snapshot.catalog.level < LEVEL {
             return;
         }
-        let mut waiting = self.waiting.lock();
-        if let Ok(permit) = self.capacity.take(Account::Tenant(violation.tenant), 1, &known.catalog) {
-            waiting.items.push_back((Item::Violation(violation), Some(permit)));
+        let mut queue = self.queue.lock();
+        if let Ok(permit) = self.capacity.try_acquire(Account::Tenant(violation.tenant), 1, &snapshot.catalog) {
+            queue.items.push_back((FeedItem::Violation(violation), Some(permit)));
         } else {
-            *waiting.dropped.entry(violation.tenant).or_default() += 1;
+            *queue.dropped.entry(violation.tenant).or_default() += 1;
         }
         self.wake.notify_one();
     }
 
-    /// Writes them, for ever.
+    /// Publishes violations as they are queued. Never returns.
     pub async fn run(self) {
         loop {
-            if self.write(Instant::now() + WRITE).await {
+            if self.flush(Instant::now() + WRITE_TIMEOUT).await {
                 self.wake.notified().await;
             }
-            sleep(PAUSE).await;
+            sleep(BATCH_DELAY).await;
         }
     }
 
-    /// Writes all that wait, unless that fails or the deadline comes. One at a time may call it.
-    pub async fn write(&self, deadline: Instant) -> bool {
+    /// Writes all queued violations. Returns false on an error or at the deadline. Must not be called concurrently.
+    pub async fn flush(&self, deadline: Instant) -> bool {
         loop {
-            let items: Vec<Item> = {
-                let Waiting { items, dropped } = &mut *self.waiting.lock();
-                if items.len() < MAX_WAITING {
+            let items: Vec<FeedItem> = {
+                let QueueState { items, dropped } = &mut *self.queue.lock();
+                if items.len() < MAX_QUEUED {
                     items.extend(
-                        std::mem::take(dropped).into_iter().map(|(tenant, count)| (Item::Dropped(tenant, count), None)),
+                        std::mem::take(dropped)
+                            .into_iter()
+                            .map(|(tenant, count)| (FeedItem::Dropped(tenant, count), None)),
                     );
                 }
                 items.iter().take(MAX_BATCH).map(|(item, _)| item.clone()).collect()
@@ -85,13 +88,13 @@ impl Violations {
                 return true;
             }
             let command = ShardCommand::Publish(FeedEntry { at_ms: now_ms(), items });
-            // A write that has no time left would be tried without an answer, and then again.
-            if Instant::now() + PAUSE > deadline
+            // A write with almost no time remaining would be sent, time out, and then be sent again.
+            if Instant::now() + BATCH_DELAY > deadline
                 || self.cluster.write(VIOLATIONS_SHARD, &command, deadline).await.is_err()
             {
                 return false;
             }
-            self.waiting.lock().items.drain(..count);
+            self.queue.lock().items.drain(..count);
         }
     }
 }

@@ -1,7 +1,8 @@
-//! Lists: from the files that callers send and the sources that registries name to the versions that checks are judged by.
+//! The lists service: turns uploaded and downloaded Do-Not-Call list files into the versions that checks read.
 //!
-//! [`import`] reads, stages, seals and activates; [`sync`] fetches by [`schedule`];
-//! [`registries`] is what a list belongs to.
+//! A registry is a named list with its settings, and a version is its immutable content after one import. [`import`]
+//! parses, stages, seals and activates versions, [`sync`] downloads files on a [`schedule`], and [`registries`] manages
+//! the registries.
 
 mod api;
 pub mod import;
@@ -14,10 +15,10 @@ pub mod telemetry;
 
 pub use self::api::ListsApi;
 pub use self::options::Options;
-pub use self::spool::Received;
+pub use self::spool::SpooledList;
 
-/// Secrets under a key of the test's own.
+/// Returns secrets whose encryption key is `byte` repeated.
 #[cfg(test)]
 fn test_secrets(byte: u8) -> dnc_keyring::secrets::Secrets {
-    dnc_keyring::Keyring::from_text(&format!("{byte:02x}").repeat(32)).expect("a key").into()
+    dnc_keyring::Keyring::from_text(&format!("{byte:02x}").repeat(32)).expect("valid key").into()
 }

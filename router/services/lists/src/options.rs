@@ -1,4 +1,4 @@
-//! What imports and syncs take from a router's settings.
+//! The router settings that imports and syncs use.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -6,13 +6,13 @@ use std::time::Duration;
 use crate::import::ImportOptions;
 use dnc_remote::SyncOptions;
 
-/// What can be set about lists.
+/// The settings of the lists service.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Folder for the files of an import while it lasts.
+    /// The directory for the temporary files of imports in progress.
     pub spool_dir: PathBuf,
-    /// Time for a check.
-    pub check: Duration,
+    /// The timeout for checking a number.
+    pub check_timeout: Duration,
     /// Limits on imports.
     pub import: ImportOptions,
     /// Limits on syncs, and how their sources are reached.
@@ -25,7 +25,7 @@ impl Default for Options {
     fn default() -> Self {
         Self {
             spool_dir: std::env::temp_dir(),
-            check: Duration::from_secs(1),
+            check_timeout: Duration::from_secs(1),
             import: ImportOptions::default(),
             sync: SyncOptions::default(),
         }

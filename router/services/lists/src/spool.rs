@@ -1,5 +1,5 @@
-//! A file while it arrives: kept without a name in the spool folder, so that it vanishes with this process whatever happens to it, and
-//! hashed as it comes.
+//! Temporary files for uploads and downloads, hashed as they are written. They are unlinked, so they disappear even if
+//! the process crashes.
 
 use std::fs::File;
 use std::io::{self, Seek, SeekFrom, Write};
@@ -9,7 +9,7 @@ use jiff::civil::Date;
 use prost::bytes::Bytes;
 use sha2::{Digest, Sha256};
 
-/// A file of which more may come.
+/// A temporary file that is still being written.
 #[derive(Debug)]
 pub struct Spool {
     file: File,
@@ -17,60 +17,60 @@ pub struct Spool {
     bytes: u64,
 }
 
-/// A file as it arrived. It is gone when this is dropped.
+/// A complete temporary file. It is deleted on drop.
 #[derive(Debug)]
-pub struct Received {
-    /// Its name, without folders.
+pub struct SpooledList {
+    /// The original file name, without a directory.
     pub name: String,
-    /// Its bytes, to be read from the beginning.
+    /// The content, positioned at the start.
     pub file: File,
-    /// How many.
+    /// The size of the content.
     pub bytes: u64,
-    /// Their SHA-256.
+    /// The hash of the content.
     pub sha256: [u8; 32],
-    /// The date of the list, where the place that it comes from says it.
+    /// The list date, if the download source provides one.
     pub list_date: Option<Date>,
 }
 
 // === impl Spool ===
 
 impl Spool {
-    /// An empty file.
-    pub fn create(folder: &Path) -> io::Result<Self> {
-        Ok(Self { file: tempfile::tempfile_in(folder)?, hash: Sha256::new(), bytes: 0 })
+    /// Creates an empty file in `dir`.
+    pub fn create(dir: &Path) -> io::Result<Self> {
+        Ok(Self { file: tempfile::tempfile_in(dir)?, hash: Sha256::new(), bytes: 0 })
     }
 
-    /// Adds bytes.
-    pub async fn write(mut self, piece: Bytes) -> io::Result<Self> {
-        // Files are large and disks can be slow: not on a thread that answers checks.
+    /// Appends a chunk.
+    pub async fn write(mut self, chunk: Bytes) -> io::Result<Self> {
+        // Files are large and disks can be slow, so keep this off the threads that serve checks.
         let written = tokio::task::spawn_blocking(move || {
-            self.file.write_all(&piece)?;
-            self.hash.update(&piece);
-            self.bytes += piece.len() as u64;
+            self.file.write_all(&chunk)?;
+            self.hash.update(&chunk);
+            self.bytes += chunk.len() as u64;
             Ok(self)
         });
         written.await?
     }
 
-    /// How many bytes there are.
+    /// Returns how many bytes have been written.
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// All bytes are in.
-    pub fn finish(mut self, name: String) -> io::Result<Received> {
+    /// Finalizes the hash and rewinds the file for reading.
+    pub fn finish(mut self, name: String) -> io::Result<SpooledList> {
         self.file.seek(SeekFrom::Start(0))?;
         let sha256 = self.hash.finalize().into();
-        Ok(Received { name, file: self.file, bytes: self.bytes, sha256, list_date: None })
+        Ok(SpooledList { name, file: self.file, bytes: self.bytes, sha256, list_date: None })
     }
 }
 
-// === impl Received ===
+// === impl SpooledList ===
 
-impl Received {
-    /// The same file once more. Where it is read is shared.
-    pub fn try_clone(&self) -> io::Result<Received> {
-        Ok(Received { name: self.name.clone(), file: self.file.try_clone()?, ..*self })
+impl SpooledList {
+    /// Duplicates the file handle. Both handles share one read position.
+    pub fn try_clone(&self) -> io::Result<SpooledList> {
+        Ok(SpooledList { name: self.name.clone(), file: self.file.try_clone()?, ..*self })
     }
 }
 
@@ -81,15 +81,15 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_file_is_hashed_as_it_comes_and_read_from_its_beginning() {
-        let mut spool = Spool::create(&std::env::temp_dir()).expect("a file");
-        for piece in ["a", "bc"] {
-            spool = spool.write(Bytes::from_static(piece.as_bytes())).await.expect("kept");
+    async fn finished_file_is_hashed_and_rewound() {
+        let mut spool = Spool::create(&std::env::temp_dir()).expect("spool file created");
+        for chunk in ["a", "bc"] {
+            spool = spool.write(Bytes::from_static(chunk.as_bytes())).await.expect("written");
         }
-        let mut received = spool.finish("x".into()).expect("whole");
-        assert_eq!((received.bytes, received.sha256), (3, Sha256::digest(b"abc").into()));
+        let mut spooled = spool.finish("x".into()).expect("finished");
+        assert_eq!((spooled.bytes, spooled.sha256), (3, Sha256::digest(b"abc").into()));
         let mut text = String::new();
-        received.file.read_to_string(&mut text).expect("reads");
+        spooled.file.read_to_string(&mut text).expect("readable");
         assert_eq!(text, "abc");
     }
 }

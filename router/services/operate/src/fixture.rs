@@ -1,45 +1,56 @@
-//! Small clusters for the tests of this room, and what their nodes say.
+//! Test fixtures for this crate: small catalogs, and simulated node reports.
 
-use dnc_core::catalog::{Catalog, Change, Decision, Founding, NodeAddresses, ShardMap};
+use dnc_core::catalog::{BootstrapConfig, Catalog, Change, Decision, NodeAddresses, ShardMap};
 use dnc_core::ids::NodeId;
 use dnc_proto::internal as wire;
 
 use dnc_cluster::NodeReplicas;
 
-/// What the nodes of a cluster say.
-pub struct Stand {
+/// A builder for the replica reports that a cluster's nodes would return.
+pub struct FakeReports {
     pub nodes: Vec<NodeReplicas>,
 }
 
-/// Two shards on nodes 1, 2, 3; node 4 holds nothing. Each node is in a zone of its own.
-pub fn four() -> Catalog {
+/// Returns a catalog with 2 shards on nodes 1, 2 and 3, and an empty node 4. Each node is in its own zone.
+pub fn four_node_catalog() -> Catalog {
     let mut catalog = Catalog::default();
-    change(
+    apply_change(
         &mut catalog,
-        Change::Found(Founding { cluster: 1, log_key: [0; 32], shards: 2, replication: 3, initial_nodes: 3 }),
+        Change::Bootstrap(BootstrapConfig {
+            cluster: 1,
+            log_key: [0; 32],
+            shards: 2,
+            replication: 3,
+            initial_nodes: 3,
+        }),
     );
     for node in 1..=4u128 {
         let addresses = NodeAddresses { service: format!("n{node}:1"), raft: format!("n{node}:2") };
-        change(
+        apply_change(
             &mut catalog,
-            Change::RegisterNode { incarnation: node, addresses, zone: format!("z{node}"), runs: Default::default() },
+            Change::RegisterNode {
+                incarnation: node,
+                addresses,
+                zone: format!("z{node}"),
+                release: Default::default(),
+            },
         );
     }
-    change(&mut catalog, Change::PlaceShards(ShardMap { replicas: vec![vec![1, 2, 3]; 2] }));
+    apply_change(&mut catalog, Change::PlaceShards(ShardMap { replicas: vec![vec![1, 2, 3]; 2] }));
     catalog
 }
 
-/// Changes a catalog.
-pub fn change(catalog: &mut Catalog, change: Change) {
+/// Applies a catalog change, and panics if it is rejected.
+pub fn apply_change(catalog: &mut Catalog, change: Change) {
     let decision = catalog.apply(change);
     assert!(!matches!(decision, Decision::Refused(_)), "{decision:?}");
 }
 
-// === impl Stand ===
+// === impl FakeReports ===
 
-impl Stand {
-    /// All is well: every node answers, and the first replica of each shard leads it.
-    pub fn of(catalog: &Catalog) -> Self {
+impl FakeReports {
+    /// Creates reports in which every node responds and the first replica of each shard is its leader.
+    pub fn healthy(catalog: &Catalog) -> Self {
         let nodes = catalog.nodes.keys().map(|node| {
             let replicas = catalog.shard_map.shards_of(*node).map(|shard| {
                 let voters = catalog.shard_map.replicas(shard);
@@ -51,52 +62,52 @@ impl Stand {
         Self { nodes: nodes.collect() }
     }
 
-    /// A node does not answer.
-    pub fn away(mut self, node: NodeId) -> Self {
+    /// Makes a node time out.
+    pub fn with_down(mut self, node: NodeId) -> Self {
         self.node(node).result = Err("no answer in time".into());
         self
     }
 
-    /// A node does not run its replica of a shard.
-    pub fn without(mut self, node: NodeId, shard: u32) -> Self {
-        let response = self.node(node).result.as_mut().expect("it answers");
+    /// Makes a node report that its replica of `shard` is not running.
+    pub fn without_replica(mut self, node: NodeId, shard: u32) -> Self {
+        let response = self.node(node).result.as_mut().expect("the node should be reachable");
         response.replicas.retain(|replica| replica.shard != shard);
         response.failed.push(shard);
         self
     }
 
-    /// The disk of a node is not well.
-    pub fn ailing(mut self, node: NodeId, why: &str) -> Self {
-        self.node(node).result.as_mut().expect("it answers").ailment = why.into();
+    /// Makes a node report a disk problem.
+    pub fn with_disk_error(mut self, node: NodeId, error: &str) -> Self {
+        self.node(node).result.as_mut().expect("the node should be reachable").ailment = error.into();
         self
     }
 
-    /// What a node says of its replica.
+    /// Returns a node's report on its replica of `shard`, for editing.
     pub fn replica(&mut self, node: NodeId, shard: u32) -> &mut wire::Replica {
-        let response = self.node(node).result.as_mut().expect("it answers");
-        response.replicas.iter_mut().find(|replica| replica.shard == shard).expect("it is there")
+        let response = self.node(node).result.as_mut().expect("the node should be reachable");
+        response.replicas.iter_mut().find(|replica| replica.shard == shard).expect("the report should exist")
     }
 
-    /// A node runs a further replica, which learns.
-    pub fn learns(mut self, node: NodeId, shard: u32, voters: &[NodeId], placed: u64) -> Self {
+    /// Adds a Raft learner of `shard` to a node. `placed` is the catalog revision that assigned the replica to it.
+    pub fn with_learner(mut self, node: NodeId, shard: u32, voters: &[NodeId], placed: u64) -> Self {
         let mut learner = replica(shard, node, voters[0], voters);
         learner.placed = placed;
-        self.node(node).result.as_mut().expect("it answers").replicas.push(learner);
+        self.node(node).result.as_mut().expect("the node should be reachable").replicas.push(learner);
         self
     }
 
     fn node(&mut self, node: NodeId) -> &mut NodeReplicas {
-        self.nodes.iter_mut().find(|said| said.node == node).expect("it is there")
+        self.nodes.iter_mut().find(|report| report.node == node).expect("the report should exist")
     }
 }
 
 fn replica(shard: u32, node: NodeId, leader: NodeId, voters: &[NodeId]) -> wire::Replica {
-    let at = Some(wire::LogPosition { term: 1, index: 100 });
-    let matched = voters.iter().map(|node| wire::Matched { node: *node, at });
+    let position = Some(wire::LogPosition { term: 1, index: 100 });
+    let matched = voters.iter().map(|node| wire::Matched { node: *node, at: position });
     wire::Replica {
         shard,
         leader,
-        last: at,
+        last: position,
         has_view: true,
         group: Some(wire::Group {
             leads: leader == node,

@@ -1,153 +1,160 @@
-//! What a plan comes to, before it is made: bytes, time, and what it does to nodes, zones and majorities. Pure.
+//! Computes the replica moves of a rebalance plan and predicts their size, duration and effect on nodes, zones and
+//! quorums. Does no I/O.
 
 use std::collections::BTreeSet;
 
-use dnc_core::catalog::{Duty, Move};
+use dnc_core::catalog::{Move, NodeMode};
 use dnc_core::ids::{NodeId, ShardId};
-use dnc_core::moving::MOVES_AT_ONCE;
-use dnc_core::moving::plan::{self, Impossible, Reluctance, Site};
+use dnc_core::moving::MAX_CONCURRENT_MOVES;
+use dnc_core::moving::plan::{self, Ineligibility, NoTargetError, PlanNode};
 use dnc_proto::v1;
 
 use super::health::failures_tolerated;
-use super::overview::count;
-use super::snapshot::{ClusterSnapshot, Shard, State};
+use super::overview::to_u32;
+use super::snapshot::{ClusterSnapshot, ReplicaHealth, ShardStatus};
 
-/// Bytes a second of a plan without a throttle, assumed.
-const RATE: u64 = 50_000_000;
-/// What a move takes besides its bytes, assumed: catching up, loading, two changes of the group.
-const EACH_MS: u64 = 1_000;
+/// The assumed transfer rate of an unthrottled plan, in bytes per second.
+const ASSUMED_RATE: u64 = 50_000_000;
+/// The assumed fixed cost of a move: catching up on the log, loading lists and 2 membership changes.
+const MOVE_OVERHEAD_MS: u64 = 1_000;
 
-/// What is wanted of nodes, beyond what the catalog says.
+/// Requested changes to nodes that are not in the catalog yet.
 #[derive(Clone, Debug, Default)]
-pub struct DesiredDuties {
-    /// Nodes that are to get another duty.
-    pub duties: Vec<(NodeId, Duty)>,
-    /// All that the first holds is to go to the second, as far as that does not hold it already; and nothing else moves.
+pub struct NodeChanges {
+    /// The new mode of each node that changes.
+    pub modes: Vec<(NodeId, NodeMode)>,
+    /// `(old, new)`: move the replicas of `old` to `new`, or to another node where `new` already has that shard. No
+    /// other replica moves.
     pub replacement: Option<(NodeId, NodeId)>,
 }
 
-/// Moves that can be made.
+/// The moves of a proposed plan.
 pub struct Forecast {
-    /// The replicas before them.
+    /// The nodes of each shard before the moves.
     before: Vec<Vec<NodeId>>,
-    sites: Vec<Site>,
-    /// The moves, in their order.
+    plan_nodes: Vec<PlanNode>,
+    /// The moves, in execution order.
     pub moves: Vec<Move>,
 }
 
-/// The moves that the cluster then needs. What a plan under way still has to do is taken for done.
-pub fn outlook(picture: &ClusterSnapshot, wanted: &DesiredDuties) -> Result<Forecast, Impossible> {
-    let catalog = picture.catalog;
-    let mut sites = plan::sites(catalog, &picture.away());
-    for (node, duty) in &wanted.duties {
-        for site in sites.iter_mut().filter(|site| site.node == *node) {
-            site.gives_up = true;
-            site.takes_none = Some(if *duty == Duty::Lost { Reluctance::Lost } else { Reluctance::Draining });
+/// Computes the moves that the cluster needs after the `desired` changes. Treats a running plan as complete.
+pub fn plan_moves(snapshot: &ClusterSnapshot, desired: &NodeChanges) -> Result<Forecast, NoTargetError> {
+    let catalog = snapshot.catalog;
+    let mut plan_nodes = plan::plan_nodes(catalog, &snapshot.unreachable_nodes());
+    for (node, mode) in &desired.modes {
+        for plan_node in plan_nodes.iter_mut().filter(|plan_node| plan_node.node == *node) {
+            plan_node.must_evacuate = true;
+            plan_node.ineligibility =
+                Some(if *mode == NodeMode::Lost { Ineligibility::Lost } else { Ineligibility::Draining });
         }
     }
-    let under_way = catalog.moves.plan.as_ref().filter(|plan| !plan.cancelled);
-    let before = plan::after(&catalog.places(), under_way.map_or(&[], |plan| &plan.left));
-    let moves = match wanted.replacement {
-        None => plan::plan(&before, &sites)?,
+    let running_plan = catalog.moves.plan.as_ref().filter(|plan| !plan.cancelled);
+    let before = plan::apply_moves(&catalog.replica_slots(), running_plan.map_or(&[], |plan| &plan.remaining));
+    let moves = match desired.replacement {
+        None => plan::plan(&before, &plan_nodes)?,
         Some((old, new)) => {
-            let mut moves = handed_over(&before, old, new);
-            let rest = plan::plan(&plan::after(&before, &moves), &sites)?;
+            let mut moves = replacement_moves(&before, old, new);
+            let rest = plan::plan(&plan::apply_moves(&before, &moves), &plan_nodes)?;
             moves.extend(rest.into_iter().filter(|step| step.from == old));
             moves
         }
     };
-    Ok(Forecast { before, sites, moves })
+    Ok(Forecast { before, plan_nodes, moves })
 }
 
-/// What one node holds goes to another one that does not hold it yet.
-fn handed_over(replicas: &[Vec<NodeId>], old: NodeId, new: NodeId) -> Vec<Move> {
-    let both = |nodes: &Vec<NodeId>| nodes.contains(&old) && !nodes.contains(&new);
-    let shards = replicas.iter().zip(0u32..).filter(|(nodes, _)| both(nodes));
+/// Returns a move from `old` to `new` for each shard that `old` has and `new` does not.
+fn replacement_moves(replicas: &[Vec<NodeId>], old: NodeId, new: NodeId) -> Vec<Move> {
+    let can_move = |nodes: &Vec<NodeId>| nodes.contains(&old) && !nodes.contains(&new);
+    let shards = replicas.iter().zip(0u32..).filter(|(nodes, _)| can_move(nodes));
     shards.map(|(_, shard)| Move { shard: ShardId(shard), to: new, from: old }).collect()
 }
 
-/// How long moves take, milliseconds: by the throttle of each of so many that send, or by an assumed rate.
+/// Estimates the duration of `moves` moves that send `bytes` in total. `throttle` is in bytes per second for each
+/// sender; if it is 0, [`ASSUMED_RATE`] applies.
 pub fn expected_ms(bytes: u64, moves: usize, throttle: u64, senders: u64) -> u64 {
-    let rate = if throttle > 0 { throttle.saturating_mul(senders.max(1)) } else { RATE };
-    let sending = u128::from(bytes) * 1_000 / u128::from(rate);
-    let moves = u64::try_from(moves).unwrap_or(u64::MAX).saturating_mul(EACH_MS);
-    u64::try_from(sending).unwrap_or(u64::MAX).saturating_add(moves)
+    let rate = if throttle > 0 { throttle.saturating_mul(senders.max(1)) } else { ASSUMED_RATE };
+    let transfer_ms = u128::from(bytes) * 1_000 / u128::from(rate);
+    let moves = u64::try_from(moves).unwrap_or(u64::MAX).saturating_mul(MOVE_OVERHEAD_MS);
+    u64::try_from(transfer_ms).unwrap_or(u64::MAX).saturating_add(moves)
 }
 
-/// How many nodes send at a time what these moves need: leaders do.
-pub fn senders<'a>(picture: &ClusterSnapshot, moves: impl Iterator<Item = &'a Move>) -> u64 {
-    let leaders: BTreeSet<NodeId> = moves.filter_map(|step| picture.shard(step.shard)?.leader).collect();
-    leaders.len().min(MOVES_AT_ONCE) as u64
+/// Returns how many nodes send data concurrently for `moves`. The sender of a move is its shard's leader.
+pub fn senders<'a>(snapshot: &ClusterSnapshot, moves: impl Iterator<Item = &'a Move>) -> u64 {
+    let leaders: BTreeSet<NodeId> = moves.filter_map(|step| snapshot.shard(step.shard)?.leader).collect();
+    leaders.len().min(MAX_CONCURRENT_MOVES) as u64
 }
 
 // === impl Forecast ===
 
 impl Forecast {
-    /// The first shard that would have to move without a majority that can decide so.
-    pub fn stuck<'a>(&self, picture: &'a ClusterSnapshot) -> Option<&'a Shard> {
-        let moved = self.moves.iter().filter_map(|step| picture.shard(step.shard));
-        moved.into_iter().find(|shard| shard.tolerates().is_none())
+    /// Returns the first shard that must move but has no quorum to commit the membership change.
+    pub fn shard_without_quorum<'a>(&self, snapshot: &'a ClusterSnapshot) -> Option<&'a ShardStatus> {
+        let moved = self.moves.iter().filter_map(|step| snapshot.shard(step.shard));
+        moved.into_iter().find(|shard| shard.failures_tolerated().is_none())
     }
 
-    /// What the moves come to.
-    pub fn told(&self, picture: &ClusterSnapshot, throttle: u64) -> v1::PlanPreview {
-        let moves: Vec<v1::ReplicaMove> = self.moves.iter().map(|step| told(picture, step)).collect();
-        let after = plan::after(&self.before, &self.moves);
-        let (spread, then) = (plan::spread(&self.before, &self.sites), plan::spread(&after, &self.sites));
+    /// Builds the API preview of the moves and their effects.
+    pub fn preview(&self, snapshot: &ClusterSnapshot, throttle: u64) -> v1::PlanPreview {
+        let moves: Vec<v1::ReplicaMove> = self.moves.iter().map(|step| move_to_proto(snapshot, step)).collect();
+        let after = plan::apply_moves(&self.before, &self.moves);
+        let (spread, spread_after) =
+            (plan::spread(&self.before, &self.plan_nodes), plan::spread(&after, &self.plan_nodes));
         let bytes = moves.iter().map(|step| step.bytes).sum();
-        let on = |spread: &plan::Spread, node| count(spread.replicas.get(&node).copied().unwrap_or(0));
-        let effect = |site: &Site| v1::NodeEffect {
-            node: site.node,
-            replicas_before: on(&spread, site.node),
-            replicas_after: on(&then, site.node),
+        let replicas_on = |spread: &plan::Spread, node| to_u32(spread.replicas.get(&node).copied().unwrap_or(0));
+        let effect = |plan_node: &PlanNode| v1::NodeEffect {
+            node: plan_node.node,
+            replicas_before: replicas_on(&spread, plan_node.node),
+            replicas_after: replicas_on(&spread_after, plan_node.node),
         };
         v1::PlanPreview {
             bytes,
-            expected_seconds: expected_ms(bytes, moves.len(), throttle, senders(picture, self.moves.iter()))
+            expected_seconds: expected_ms(bytes, moves.len(), throttle, senders(snapshot, self.moves.iter()))
                 .div_ceil(1_000),
-            bytes_per_second: if throttle > 0 { throttle } else { RATE },
+            bytes_per_second: if throttle > 0 { throttle } else { ASSUMED_RATE },
             rate_is_assumed: throttle == 0,
-            nodes: self.sites.iter().map(effect).collect(),
-            failures_tolerated_before: count(failures_tolerated(&picture.shards)),
-            failures_tolerated_after: count(failures_tolerated(&self.settled(picture, &after))),
-            fewest_zones_before: count(spread.fewest_zones),
-            fewest_zones_after: count(then.fewest_zones),
+            nodes: self.plan_nodes.iter().map(effect).collect(),
+            failures_tolerated_before: to_u32(failures_tolerated(&snapshot.shards)),
+            failures_tolerated_after: to_u32(failures_tolerated(&self.shards_after(snapshot, &after))),
+            fewest_zones_before: to_u32(spread.fewest_zones),
+            fewest_zones_after: to_u32(spread_after.fewest_zones),
             moves,
         }
     }
 
-    /// The shards once the moves are made, if nothing else happens: a replica that was moved answers.
-    fn settled(&self, picture: &ClusterSnapshot, after: &[Vec<NodeId>]) -> Vec<Shard> {
-        let moved = |shard: &Shard, nodes: &Vec<NodeId>| {
-            let state = |node: &NodeId| (*node, shard.state_on(*node).unwrap_or(State::Follower));
-            Shard { replicas: nodes.iter().map(state).collect(), vacant: Vec::new(), ..shard.clone() }
+    /// Predicts the shards' state after the moves, assuming that moved replicas are up and nothing else changes.
+    fn shards_after(&self, snapshot: &ClusterSnapshot, after: &[Vec<NodeId>]) -> Vec<ShardStatus> {
+        let moved = |shard: &ShardStatus, nodes: &Vec<NodeId>| {
+            let state = |node: &NodeId| (*node, shard.state_on(*node).unwrap_or(ReplicaHealth::Follower));
+            ShardStatus { replicas: nodes.iter().map(state).collect(), vacant: Vec::new(), ..shard.clone() }
         };
-        picture.shards.iter().zip(after).map(|(shard, nodes)| moved(shard, nodes)).collect()
+        snapshot.shards.iter().zip(after).map(|(shard, nodes)| moved(shard, nodes)).collect()
     }
 }
 
-/// A move, with what it takes to send.
-pub fn told(picture: &ClusterSnapshot, step: &Move) -> v1::ReplicaMove {
-    let bytes = picture.shard(step.shard).map_or(0, |shard| shard.bytes);
+/// Converts a move to its API form, with the estimated bytes to transfer.
+pub fn move_to_proto(snapshot: &ClusterSnapshot, step: &Move) -> v1::ReplicaMove {
+    let bytes = snapshot.shard(step.shard).map_or(0, |shard| shard.bytes);
     v1::ReplicaMove { shard: step.shard.0, from: step.from, to: step.to, bytes }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixture::{Stand, four};
+    use super::super::fixture::{FakeReports, four_node_catalog};
     use super::*;
 
-    fn wanted(node: NodeId, duty: Duty) -> DesiredDuties {
-        DesiredDuties { duties: vec![(node, duty)], replacement: None }
+    fn mode_change(node: NodeId, mode: NodeMode) -> NodeChanges {
+        NodeChanges { modes: vec![(node, mode)], replacement: None }
     }
 
     #[test]
-    fn a_preview_says_what_moves_how_long_it_takes_and_what_is_then_tolerated() {
-        let catalog = four();
-        let mut stand = Stand::of(&catalog).away(3);
-        (0..2).for_each(|shard| stand.replica(1, shard).resident_bytes = 10_000_000);
-        let picture = ClusterSnapshot::new(&catalog, &stand.nodes);
-        let preview = outlook(&picture, &wanted(3, Duty::Lost)).expect("possible").told(&picture, 1_000_000);
+    fn preview_reports_moves_duration_and_fault_tolerance() {
+        let catalog = four_node_catalog();
+        let mut reports = FakeReports::healthy(&catalog).with_down(3);
+        (0..2).for_each(|shard| reports.replica(1, shard).resident_bytes = 10_000_000);
+        let snapshot = ClusterSnapshot::new(&catalog, &reports.nodes);
+        let preview = plan_moves(&snapshot, &mode_change(3, NodeMode::Lost))
+            .expect("a feasible plan")
+            .preview(&snapshot, 1_000_000);
         let step = |shard| v1::ReplicaMove { shard, from: 3, to: 4, bytes: 10_000_000 };
         assert_eq!(preview.moves, [step(0), step(1)]);
         assert_eq!((preview.bytes, preview.expected_seconds, preview.rate_is_assumed), (20_000_000, 22, false));
@@ -157,48 +164,49 @@ mod tests {
     }
 
     #[test]
-    fn without_a_throttle_the_time_is_by_an_assumed_rate() {
-        assert_eq!(expected_ms(2 * RATE, 3, 0, 2), 2_000 + 3 * EACH_MS);
+    fn unthrottled_estimate_uses_assumed_rate() {
+        assert_eq!(expected_ms(2 * ASSUMED_RATE, 3, 0, 2), 2_000 + 3 * MOVE_OVERHEAD_MS);
         assert_eq!(expected_ms(u64::MAX, 1, 1, 1), u64::MAX);
-        assert_eq!(expected_ms(6_000, 1, 1_000, 3), 2_000 + EACH_MS);
-        let catalog = four();
-        let stand = Stand::of(&catalog);
-        let picture = ClusterSnapshot::new(&catalog, &stand.nodes);
-        let preview = outlook(&picture, &DesiredDuties::default()).expect("possible").told(&picture, 0);
-        assert!(preview.rate_is_assumed && preview.bytes_per_second == RATE);
-        // The empty node gets its share.
+        assert_eq!(expected_ms(6_000, 1, 1_000, 3), 2_000 + MOVE_OVERHEAD_MS);
+        let catalog = four_node_catalog();
+        let reports = FakeReports::healthy(&catalog);
+        let snapshot = ClusterSnapshot::new(&catalog, &reports.nodes);
+        let preview = plan_moves(&snapshot, &NodeChanges::default()).expect("a feasible plan").preview(&snapshot, 0);
+        assert!(preview.rate_is_assumed && preview.bytes_per_second == ASSUMED_RATE);
+        // The empty node receives its share of the replicas.
         assert!(preview.moves.iter().all(|step| step.to == 4) && !preview.moves.is_empty());
     }
 
     #[test]
-    fn a_plan_without_a_node_for_a_replica_is_impossible() {
-        let catalog = four();
-        let stand = Stand::of(&catalog).away(4);
-        let picture = ClusterSnapshot::new(&catalog, &stand.nodes);
-        let why = outlook(&picture, &wanted(3, Duty::Draining)).err().expect("nobody is left").to_string();
+    fn plan_fails_without_a_target_node() {
+        let catalog = four_node_catalog();
+        let reports = FakeReports::healthy(&catalog).with_down(4);
+        let snapshot = ClusterSnapshot::new(&catalog, &reports.nodes);
+        let error =
+            plan_moves(&snapshot, &mode_change(3, NodeMode::Draining)).err().expect("no node is eligible").to_string();
         assert!(
-            why.contains("node 4 is not responding") && why.contains("node 1 already has a replica of it"),
-            "{why}"
+            error.contains("node 4 is not responding") && error.contains("node 1 already has a replica of it"),
+            "{error}"
         );
     }
 
     #[test]
-    fn a_replacement_takes_what_it_can_and_others_the_rest_and_nothing_else_moves() {
-        let mut catalog = four();
+    fn replacement_moves_only_lost_replicas_and_falls_back_to_other_nodes() {
+        let mut catalog = four_node_catalog();
         catalog.shard_map.replicas = vec![vec![1, 2, 3], vec![2, 3, 4]];
-        let stand = Stand::of(&catalog).away(3);
-        let picture = ClusterSnapshot::new(&catalog, &stand.nodes);
-        let wanted = DesiredDuties { replacement: Some((3, 4)), ..wanted(3, Duty::Lost) };
+        let reports = FakeReports::healthy(&catalog).with_down(3);
+        let snapshot = ClusterSnapshot::new(&catalog, &reports.nodes);
+        let desired = NodeChanges { replacement: Some((3, 4)), ..mode_change(3, NodeMode::Lost) };
         let step = |shard, to| Move { shard: ShardId(shard), to, from: 3 };
-        assert_eq!(outlook(&picture, &wanted).expect("possible").moves, [step(0, 4), step(1, 1)]);
+        assert_eq!(plan_moves(&snapshot, &desired).expect("a feasible plan").moves, [step(0, 4), step(1, 1)]);
     }
 
     #[test]
-    fn a_shard_without_a_majority_cannot_move() {
-        let catalog = four();
-        let stand = Stand::of(&catalog).away(3).without(2, 1);
-        let picture = ClusterSnapshot::new(&catalog, &stand.nodes);
-        let outlook = outlook(&picture, &wanted(3, Duty::Lost)).expect("there is a node for each");
-        assert_eq!(outlook.stuck(&picture).map(|shard| shard.id), Some(ShardId(1)));
+    fn shard_without_quorum_cannot_move() {
+        let catalog = four_node_catalog();
+        let reports = FakeReports::healthy(&catalog).with_down(3).without_replica(2, 1);
+        let snapshot = ClusterSnapshot::new(&catalog, &reports.nodes);
+        let forecast = plan_moves(&snapshot, &mode_change(3, NodeMode::Lost)).expect("every replica has a target");
+        assert_eq!(forecast.shard_without_quorum(&snapshot).map(|shard| shard.id), Some(ShardId(1)));
     }
 }

@@ -1,13 +1,19 @@
-//! The cluster's operators: how it stands, why, what a plan would come to; and plans made and cancelled.
+//! Cluster administration: status, diagnosis and rebalance plans (lists of replica moves between nodes).
 //!
-//! Whatever is shown is a pure function of one [`snapshot`]: the catalog, and what the nodes say of themselves. [`health`]
-//! says what is wrong, [`why`] what a shard or a node is doing, [`forecast`] what moves a plan has and what they come to,
-//! [`progress`] how far one is, [`recover`] what is left of shards without a majority; [`voters`] what is wrong with those of the meta
-//! group, [`clocks`] whose clock is, [`upgrade`] which releases run and what is left to do. [`act`] changes what is wanted of nodes and has plans carried out, by the meta group.
+//! Every report is a pure function of one [`snapshot`], which combines the catalog (the cluster metadata) with the
+//! state that each node reports.
+//!
+//! - [`health`] lists the problems of nodes and shards, and [`explain`] describes a single shard or node.
+//! - [`forecast`] computes a plan's moves and their cost, and [`progress`] tracks a running plan.
+//! - [`recover`] handles shards that have permanently lost their quorum.
+//! - [`voters`] diagnoses the members of the meta group, the Raft group that stores the catalog.
+//! - [`clocks`] reports clock skew, and [`upgrade`] reports each process's release and the remaining upgrade steps.
+//! - [`actions`] changes node modes and submits plans, which the meta group executes.
 
-mod act;
+mod actions;
 mod api;
 mod clocks;
+mod explain;
 mod findings;
 #[cfg(test)]
 mod fixture;
@@ -22,19 +28,18 @@ mod telemetry;
 mod tests;
 mod upgrade;
 mod voters;
-mod why;
 mod zones;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_clock::{self as clock, now_ms};
-use dnc_cluster::decide::ChangeError;
-use dnc_cluster::{NodeReplicas, SharedCluster, can_answer};
-use dnc_core::catalog::Duty;
-use dnc_core::failure::{Failure, Invalid, Kind};
+use dnc_cluster::commit::ChangeError;
+use dnc_cluster::{NodeReplicas, SharedCluster, can_serve};
+use dnc_core::catalog::NodeMode;
+use dnc_core::failure::{Failure, FailureKind, InvalidField};
 use dnc_core::ids::{NodeId, ShardId};
-use dnc_core::moving::{self, plan::Impossible};
+use dnc_core::moving::{self, plan::NoTargetError};
 use dnc_core::number::PhoneNumber;
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_meta_client::CatalogSnapshot;
@@ -44,33 +49,32 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 pub use self::api::OperateApi;
-use self::forecast::{DesiredDuties, Forecast, outlook};
-use self::snapshot::{ClusterSnapshot, Shard};
+use self::forecast::{Forecast, NodeChanges, plan_moves};
+use self::snapshot::{ClusterSnapshot, ShardStatus};
 use self::zones::Zones;
 
-/// Time for the nodes to say how they stand.
-const ASK: Duration = Duration::from_secs(2);
-/// How long a status is reused.
-const RECENT: Duration = Duration::from_secs(2);
-/// Time between updates of the zone metrics.
-const ZONE_METRICS: Duration = Duration::from_secs(30);
+/// How long to wait for the nodes to report the state of their replicas.
+const NODE_POLL_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a cached status is reused.
+const STATUS_CACHE_TTL: Duration = Duration::from_secs(2);
+const ZONE_METRICS_INTERVAL: Duration = Duration::from_secs(30);
 
-/// What operators see and do.
+/// Inspects and administers a cluster on behalf of its operators.
 #[derive(Clone)]
-pub struct Operators {
+pub struct ClusterAdmin {
     cluster: SharedCluster,
-    recent: Arc<tokio::sync::Mutex<Option<TimedStatus>>>,
+    status_cache: Arc<tokio::sync::Mutex<Option<TimedStatus>>>,
 }
 
 type TimedStatus = (Instant, Arc<v1::ClusterStatus>);
 
-/// Why something is not shown, or was not done.
+/// An error from a cluster administration request.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A field is wrong.
+    /// A request field is invalid.
     #[error(transparent)]
-    Invalid(#[from] Invalid),
-    /// The cluster is not known yet, or its shards are not placed.
+    Invalid(#[from] InvalidField),
+    /// This router has no catalog yet, or the shards are not assigned to nodes yet.
     #[error("this router has no cluster metadata yet, or the shards are not placed")]
     NotReady,
     /// No such node.
@@ -79,211 +83,228 @@ pub enum Error {
     /// No such shard.
     #[error("there is no shard {0}")]
     UnknownShard(u32),
-    /// Nothing is being carried out.
+    /// No rebalance plan is running.
     #[error("no plan is running")]
     NoPlan,
-    /// A replica has nowhere to go.
+    /// No node can accept one of the replicas that must move.
     #[error("this plan is not possible: {0}; nothing was changed")]
-    Impossible(#[from] Impossible),
-    /// A group that has no majority cannot decide who belongs to it.
+    Impossible(#[from] NoTargetError),
+    /// A shard that must move has no quorum, so it cannot change its Raft membership.
     #[error(
-        "this plan is not possible: {shard} has no quorum ({answering} of {all} replicas are up), so its replicas \
+        "this plan is not possible: {shard} has no quorum ({up} of {all} replicas are up), so its replicas \
          cannot move; bring its nodes back first, or see dnc cluster recover; nothing was changed",
-        shard = health::named(&[.0.id]), answering = .0.voting(), all = .0.replicas.len()
+        shard = health::format_shards(&[.0.id]), up = .0.voting_count(), all = .0.replicas.len()
     )]
-    Stuck(Shard),
-    /// It does not fit the node.
+    NoQuorum(ShardStatus),
+    /// The current state of the node or cluster does not allow the operation.
     #[error("{0}; nothing was changed")]
-    Unfit(String),
-    /// It is not decided.
+    Precondition(String),
+    /// The catalog change was rejected or could not be confirmed.
     #[error(transparent)]
     Change(#[from] ChangeError),
-    /// A node got its new duty, and the plan that goes with it is not known to be adopted.
-    #[error("node {node} is {duty}, but {why}", duty = overview::duty(*.duty))]
-    HalfDone {
-        /// The node.
+    /// The node's mode was changed, but the plan that moves its replicas may not have been adopted.
+    #[error("node {node} is {mode}, but {cause}", mode = overview::mode_name(*.mode))]
+    PlanNotStarted {
+        /// The node whose mode was changed.
         node: NodeId,
-        /// Its duty now.
-        duty: Duty,
-        /// Why there is no plan.
+        /// The node's new mode.
+        mode: NodeMode,
+        /// The error from proposing the plan.
         #[source]
-        why: ChangeError,
+        cause: ChangeError,
     },
 }
 
-/// What the nodes said, and the catalog that they were asked by.
+/// Each node's report on its replicas, and the catalog as of the end of the poll.
 struct NodeReports {
-    known: Arc<CatalogSnapshot>,
+    metadata: Arc<CatalogSnapshot>,
     nodes: Vec<NodeReplicas>,
 }
 
 // === impl Failure for Error ===
 
 impl Failure for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FailureKind {
         match self {
-            Error::Invalid(_) => Kind::Invalid,
-            Error::NotReady => Kind::Unavailable,
-            Error::UnknownNode(_) | Error::UnknownShard(_) | Error::NoPlan => Kind::NotFound,
-            Error::Impossible(_) | Error::Stuck(_) | Error::Unfit(_) => Kind::Precondition,
-            Error::Change(why) | Error::HalfDone { why, .. } => why.kind(),
+            Error::Invalid(_) => FailureKind::Invalid,
+            Error::NotReady => FailureKind::Unavailable,
+            Error::UnknownNode(_) | Error::UnknownShard(_) | Error::NoPlan => FailureKind::NotFound,
+            Error::Impossible(_) | Error::NoQuorum(_) | Error::Precondition(_) => FailureKind::Precondition,
+            Error::Change(error) | Error::PlanNotStarted { cause: error, .. } => error.kind(),
         }
     }
 
-    fn invalid(&self) -> Option<&Invalid> {
-        if let Error::Invalid(why) = self { Some(why) } else { None }
+    fn invalid_field(&self) -> Option<&InvalidField> {
+        if let Error::Invalid(error) = self { Some(error) } else { None }
     }
 }
 
 // === impl NodeReports ===
 
 impl NodeReports {
-    fn picture(&self) -> ClusterSnapshot<'_> {
-        ClusterSnapshot::new(&self.known.catalog, &self.nodes)
+    fn snapshot(&self) -> ClusterSnapshot<'_> {
+        ClusterSnapshot::new(&self.metadata.catalog, &self.nodes)
     }
 }
 
-// === impl Operators ===
+// === impl ClusterAdmin ===
 
-impl Operators {
-    /// The operators of this cluster.
+impl ClusterAdmin {
+    /// Creates an administration handle for `cluster`.
     pub fn new(cluster: SharedCluster) -> Self {
-        Self { cluster, recent: Arc::default() }
+        Self { cluster, status_cache: Arc::default() }
     }
 
-    /// Whether all is well, and all that fits on a screen.
+    /// Polls all nodes and meta voters, and returns the cluster's health with a summary of its state.
     pub async fn status(&self, is_router_ready: bool) -> v1::ClusterStatus {
-        let (asked, voters) = tokio::join!(self.ask(), self.cluster.voters());
-        let members = upgrade::members(&asked.known.catalog, &voters, &asked.nodes);
-        let mut others = voters::problems(&voters);
-        others.extend(clocks::problems(
-            clock::process().compare(&dnc_cluster::node_clocks(&asked.nodes)).as_ref(),
+        let (reports, voters) = tokio::join!(self.poll_nodes(), self.cluster.voters());
+        let members = upgrade::members(&reports.metadata.catalog, &voters, &reports.nodes);
+        let mut extra_problems = voters::problems(&voters);
+        extra_problems.extend(clocks::problems(
+            clock::process().compare(&dnc_cluster::node_clocks(&reports.nodes)).as_ref(),
             voters.as_ref().ok(),
         ));
-        others.extend(clocks::jump(&asked.known.catalog, now_ms()));
-        others.extend((!is_router_ready && can_answer(&asked.known.catalog)).then(health::router_not_ready));
-        let cluster_id =
-            asked.known.catalog.founding.as_ref().map(|it| format!("{:032x}", it.cluster)).unwrap_or_default();
-        let snapshot = asked.picture();
-        let zones = Zones::of(&snapshot, voters.as_ref().ok());
-        others.extend(zones.iter().flat_map(Zones::problems));
+        extra_problems.extend(clocks::unconfirmed_jump(&reports.metadata.catalog, now_ms()));
+        extra_problems
+            .extend((!is_router_ready && can_serve(&reports.metadata.catalog)).then(health::router_not_ready));
+        let cluster_id = reports
+            .metadata
+            .catalog
+            .bootstrap
+            .as_ref()
+            .map(|config| format!("{:032x}", config.cluster))
+            .unwrap_or_default();
+        let snapshot = reports.snapshot();
+        let zones = Zones::new(&snapshot, voters.as_ref().ok());
+        extra_problems.extend(zones.iter().flat_map(Zones::problems));
         let zone_tolerance = zones.as_ref().map(Zones::tolerance);
-        v1::ClusterStatus { members, zone_tolerance, cluster_id, ..overview::status(&snapshot, others, now_ms()) }
+        v1::ClusterStatus {
+            members,
+            zone_tolerance,
+            cluster_id,
+            ..overview::status(&snapshot, extra_problems, now_ms())
+        }
     }
 
-    /// The status, up to a few seconds old, for callers who must not be able to keep all nodes busy.
-    pub async fn recent_status(&self, is_router_ready: bool) -> Arc<v1::ClusterStatus> {
-        let mut recent = self.recent.lock().await;
-        match recent.as_ref().filter(|(at, _)| at.elapsed() < RECENT) {
+    /// Returns a status that may be a few seconds old, for clients that must not be able to put load on every node.
+    pub async fn cached_status(&self, is_router_ready: bool) -> Arc<v1::ClusterStatus> {
+        let mut status_cache = self.status_cache.lock().await;
+        match status_cache.as_ref().filter(|(cached_at, _)| cached_at.elapsed() < STATUS_CACHE_TTL) {
             Some((_, status)) => Arc::clone(status),
             None => {
                 let status = Arc::new(self.status(is_router_ready).await);
-                Arc::clone(&recent.insert((Instant::now(), status)).1)
+                Arc::clone(&status_cache.insert((Instant::now(), status)).1)
             }
         }
     }
 
-    /// Keeps the zone metrics current until it is stopped.
-    pub async fn measure_zones(self, stop: CancellationToken) {
-        let measuring = async {
+    /// Updates the zone metrics periodically until `stop` is canceled.
+    pub async fn update_zone_metrics(self, stop: CancellationToken) {
+        let update_loop = async {
             loop {
-                sleep(ZONE_METRICS).await;
-                telemetry::zones(self.status(true).await.zone_tolerance.as_ref());
+                sleep(ZONE_METRICS_INTERVAL).await;
+                telemetry::record_zones(self.status(true).await.zone_tolerance.as_ref());
             }
         };
-        let _: Option<()> = stop.run_until_cancelled(measuring).await;
+        let _: Option<()> = stop.run_until_cancelled(update_loop).await;
     }
 
-    /// All nodes.
+    /// Returns the current state of every node.
     pub async fn nodes(&self) -> v1::ClusterNodes {
-        overview::nodes(&self.ask().await.picture())
+        overview::nodes(&self.poll_nodes().await.snapshot())
     }
 
-    /// All shards.
+    /// Returns the current state of every shard.
     pub async fn shards(&self) -> v1::ClusterShards {
-        overview::shards(&self.ask().await.picture())
+        overview::shards(&self.poll_nodes().await.snapshot())
     }
 
-    /// The moves that a cluster needs, if these nodes are to leave it; changes nothing.
+    /// Computes the moves needed if the requested nodes are drained or replaced. Changes nothing.
     pub async fn preview(&self, request: v1::PreviewPlanRequest) -> Result<v1::PlanPreview, Error> {
-        let asked = self.ready().await?;
-        let picture = asked.picture();
-        let mut wanted = DesiredDuties::default();
+        let reports = self.poll_ready_cluster().await?;
+        let snapshot = reports.snapshot();
+        let mut desired = NodeChanges::default();
         for node in request.leaving {
-            wanted.duties.push((act::known(&picture, node)?, Duty::Draining));
+            desired.modes.push((actions::require_node(&snapshot, node)?, NodeMode::Draining));
         }
         if request.lost > 0 {
-            let replaced = act::replacing(&picture, request.lost, request.replacement)?;
-            wanted.duties.extend(replaced.duties);
-            wanted.replacement = replaced.replacement;
+            let replacement = actions::replacement_changes(&snapshot, request.lost, request.replacement)?;
+            desired.modes.extend(replacement.modes);
+            desired.replacement = replacement.replacement;
         } else if request.replacement > 0 {
-            return Err(Invalid::new("replacement", "requires the lost node to be specified too").into());
+            return Err(InvalidField::new("replacement", "requires the lost node to be specified too").into());
         }
-        Ok(possible(&picture, &wanted)?.told(&picture, moving::throttle(request.throttle)))
+        Ok(feasible_forecast(&snapshot, &desired)?.preview(&snapshot, moving::effective_throttle(request.throttle)))
     }
 
-    /// The plan that is carried out, and those that have ended, the newest first.
+    /// Returns the running plan, past plans and past shard recoveries, newest first.
     pub async fn history(&self) -> v1::PlanHistory {
-        let asked = self.ask().await;
-        let (picture, moves) = (asked.picture(), &asked.known.catalog.moves);
-        let running = moves.plan.iter().map(|plan| progress::of_plan(plan, &picture, now_ms()));
-        let recoveries = asked.known.catalog.recoveries.past.iter().rev().map(recover::told).collect();
-        v1::PlanHistory { plans: running.chain(moves.past.iter().rev().map(progress::of_past)).collect(), recoveries }
-    }
-
-    /// What a shard, a node, or the shard of a number is doing, and what to do about it.
-    pub async fn explain(&self, request: v1::ExplainRequest) -> Result<v1::Explanation, Error> {
-        let asked = self.ready().await?;
-        let picture = asked.picture();
-        match request.what {
-            Some(What::Node(node)) => why::node(&picture, node).ok_or(Error::UnknownNode(node)),
-            Some(What::Shard(shard)) => why::shard(&picture, ShardId(shard)).ok_or(Error::UnknownShard(shard)),
-            Some(What::PhoneNumber(text)) => {
-                let number = PhoneNumber::parse(&text).map_err(|why| Invalid::new("phone_number", why.to_string()))?;
-                let shard = number.block().shard(asked.known.catalog.shard_map.shards());
-                let mut told = why::shard(&picture, ShardId(shard)).ok_or(Error::UnknownShard(shard))?;
-                told.details.insert(0, format!("the number belongs to shard {shard}"));
-                Ok(told)
-            }
-            None => Err(Invalid::new("what", "must be a phone number, a shard or a node").into()),
+        let reports = self.poll_nodes().await;
+        let (snapshot, moves) = (reports.snapshot(), &reports.metadata.catalog.moves);
+        let running = moves.plan.iter().map(|plan| progress::for_running_plan(plan, &snapshot, now_ms()));
+        let recoveries = reports.metadata.catalog.recoveries.past.iter().rev().map(recover::to_proto).collect();
+        v1::PlanHistory {
+            plans: running.chain(moves.past.iter().rev().map(progress::for_past_plan)).collect(),
+            recoveries,
         }
     }
 
-    /// Asks all nodes how they stand.
-    async fn ask(&self) -> NodeReports {
-        let nodes = self.cluster.replicas(Instant::now() + ASK).await;
-        // As it is after they were asked: a node that has joined meanwhile is one that did not answer.
-        NodeReports { known: self.cluster.known(), nodes }
+    /// Explains the state of a shard, a node or a phone number's shard, with advice for the operator.
+    pub async fn explain(&self, request: v1::ExplainRequest) -> Result<v1::Explanation, Error> {
+        let reports = self.poll_ready_cluster().await?;
+        let snapshot = reports.snapshot();
+        match request.what {
+            Some(What::Node(node)) => explain::node(&snapshot, node).ok_or(Error::UnknownNode(node)),
+            Some(What::Shard(shard)) => explain::shard(&snapshot, ShardId(shard)).ok_or(Error::UnknownShard(shard)),
+            Some(What::PhoneNumber(text)) => {
+                let number =
+                    PhoneNumber::parse(&text).map_err(|error| InvalidField::new("phone_number", error.to_string()))?;
+                let shard = number.block().shard(reports.metadata.catalog.shard_map.shards());
+                let mut explanation = explain::shard(&snapshot, ShardId(shard)).ok_or(Error::UnknownShard(shard))?;
+                explanation.details.insert(0, format!("the number belongs to shard {shard}"));
+                Ok(explanation)
+            }
+            None => Err(InvalidField::new("what", "must be a phone number, a shard or a node").into()),
+        }
     }
 
-    async fn ready(&self) -> Result<NodeReports, Error> {
-        let asked = self.ask().await;
-        if can_answer(&asked.known.catalog) { Ok(asked) } else { Err(Error::NotReady) }
+    /// Requests the replica state of every node.
+    async fn poll_nodes(&self) -> NodeReports {
+        let nodes = self.cluster.replicas(Instant::now() + NODE_POLL_TIMEOUT).await;
+        // Read the catalog after polling, so a node that joined in the meantime counts as not having responded.
+        NodeReports { metadata: self.cluster.snapshot(), nodes }
+    }
+
+    async fn poll_ready_cluster(&self) -> Result<NodeReports, Error> {
+        let reports = self.poll_nodes().await;
+        if can_serve(&reports.metadata.catalog) { Ok(reports) } else { Err(Error::NotReady) }
     }
 }
 
-/// The moves, if they can be made.
-fn possible(picture: &ClusterSnapshot, wanted: &DesiredDuties) -> Result<Forecast, Error> {
-    let outlook = outlook(picture, wanted)?;
-    match outlook.stuck(picture) {
-        Some(shard) => Err(Error::Stuck(shard.clone())),
-        None => Ok(outlook),
+/// Computes the moves for `desired`. Fails if a replica has no target node or a moving shard has no quorum.
+fn feasible_forecast(snapshot: &ClusterSnapshot, desired: &NodeChanges) -> Result<Forecast, Error> {
+    let forecast = plan_moves(snapshot, desired)?;
+    match forecast.shard_without_quorum(snapshot) {
+        Some(shard) => Err(Error::NoQuorum(shard.clone())),
+        None => Ok(forecast),
     }
 }
 
 impl Diagnose for Error {
     fn reason(&self) -> Reason {
         match self {
-            Self::Invalid(why) => why.reason(),
+            Self::Invalid(error) => error.reason(),
             Self::NotReady => reason!("not_ready"),
             Self::UnknownNode(node) => reason!("node_not_found", node),
             Self::UnknownShard(shard) => reason!("shard_not_found", shard),
             Self::NoPlan => reason!("plan_not_found"),
             Self::Impossible(..) => reason!("plan_impossible"),
-            Self::Stuck(..) => reason!("no_quorum"),
-            Self::Unfit(..) => reason!("operation_not_possible"),
-            Self::Change(why) => why.reason(),
-            Self::HalfDone { node, why, .. } => reason!("plan_not_started", node, cause = why.reason().code),
+            Self::NoQuorum(..) => reason!("no_quorum"),
+            Self::Precondition(..) => reason!("operation_not_possible"),
+            Self::Change(error) => error.reason(),
+            Self::PlanNotStarted { node, cause: error, .. } => {
+                reason!("plan_not_started", node, cause = error.reason().code)
+            }
         }
     }
 }

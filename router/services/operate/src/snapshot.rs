@@ -1,4 +1,5 @@
-//! The cluster at one moment: what the catalog wants, and what each node says of itself. Pure.
+//! A point-in-time view of the cluster: the replica placement in the catalog, combined with the state that each node
+//! reports. Does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,259 +9,269 @@ use dnc_proto::internal as wire;
 
 use dnc_cluster::NodeReplicas;
 
-/// What a suppression takes to send, estimated, in bytes.
-const SUPPRESSION: u64 = 200;
+/// The estimated transfer size of one suppression (opt-out).
+const SUPPRESSION_BYTES: u64 = 200;
 
-/// The catalog, and what the nodes said.
+/// The catalog and the nodes' reports, indexed by node and shard.
 pub struct ClusterSnapshot<'a> {
-    /// The catalog.
+    /// The cluster metadata.
     pub catalog: &'a Catalog,
-    /// The shards, by number.
-    pub shards: Vec<Shard>,
-    said: BTreeMap<NodeId, Result<&'a wire::ReplicasResponse, &'a str>>,
+    /// The shards, indexed by shard ID.
+    pub shards: Vec<ShardStatus>,
+    reports: BTreeMap<NodeId, Result<&'a wire::ReplicasResponse, &'a str>>,
     replicas: BTreeMap<(ShardId, NodeId), &'a wire::Replica>,
 }
 
-/// How one shard stands.
+/// The observed state of one shard.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Shard {
-    /// Which.
+pub struct ShardStatus {
+    /// The shard's ID.
     pub id: ShardId,
-    /// Who leads it, if that is known.
+    /// The leader's node, if known.
     pub leader: Option<NodeId>,
-    /// Its replicas by the catalog.
-    pub replicas: Vec<(NodeId, State)>,
-    /// Replicas that it lacks since it was recovered without a majority, by the names of their places.
+    /// The replicas that the catalog assigns to the shard, with the state of each.
+    pub replicas: Vec<(NodeId, ReplicaHealth)>,
+    /// The IDs of the replica slots that have been empty since the shard was recovered without a quorum.
     pub vacant: Vec<NodeId>,
-    /// The node on which a replica is being made.
+    /// The node to which a replica is moving.
     pub incoming: Option<NodeId>,
-    /// What a replica takes to send, estimated.
+    /// The estimated transfer size of one replica.
     pub bytes: u64,
-    /// Live suppressions.
+    /// The number of active suppressions.
     pub suppressions: u64,
-    /// Numbers on resident lists.
+    /// The number of phone numbers in the lists loaded in memory.
     pub numbers: u64,
 }
 
-/// How one replica stands.
+/// The observed state of one replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum State {
-    /// It leads.
+pub enum ReplicaHealth {
+    /// The Raft leader.
     Leader,
-    /// It follows.
+    /// A Raft follower.
     Follower,
-    /// It votes, but does not have in memory what checks are judged by.
+    /// The replica votes, but has not loaded the active lists into memory.
     Loading,
-    /// Its node answers, and does not run it.
+    /// The node responds, but is not running the replica.
     Missing,
-    /// Its node does not answer.
-    Away,
+    /// The node does not respond.
+    Unreachable,
 }
 
 // === impl ClusterSnapshot ===
 
 impl<'a> ClusterSnapshot<'a> {
-    /// Puts together what is known.
+    /// Combines the catalog with the nodes' reports.
     pub fn new(catalog: &'a Catalog, nodes: &'a [NodeReplicas]) -> Self {
-        let said = nodes.iter().map(|said| (said.node, said.result.as_ref().map_err(String::as_str))).collect();
-        let answers = nodes.iter().filter_map(|said| Some((said.node, said.result.as_ref().ok()?)));
-        let replicas = answers.flat_map(|(node, response)| {
-            // What a recovery left behind, or has yet to reach, does not speak for its shard.
-            let counts = |replica: &&wire::Replica| replica.generation == catalog.generation(ShardId(replica.shard));
-            let replicas = response.replicas.iter().filter(counts);
+        let report = nodes.iter().map(|report| (report.node, report.result.as_ref().map_err(String::as_str))).collect();
+        let responses = nodes.iter().filter_map(|report| Some((report.node, report.result.as_ref().ok()?)));
+        let replicas = responses.flat_map(|(node, response)| {
+            // Ignore replicas of another generation: a recovery has either abandoned them or not reached them yet.
+            let is_current =
+                |replica: &&wire::Replica| replica.generation == catalog.generation(ShardId(replica.shard));
+            let replicas = response.replicas.iter().filter(is_current);
             replicas.map(move |replica| ((ShardId(replica.shard), node), replica))
         });
-        let mut picture = Self { catalog, shards: Vec::new(), said, replicas: replicas.collect() };
-        picture.shards = (0..catalog.shard_map.shards()).map(|shard| picture.look_at(ShardId(shard))).collect();
-        picture
+        let mut snapshot = Self { catalog, shards: Vec::new(), reports: report, replicas: replicas.collect() };
+        snapshot.shards = (0..catalog.shard_map.shards()).map(|shard| snapshot.shard_status(ShardId(shard))).collect();
+        snapshot
     }
 
-    /// What a node said, or why it said nothing.
-    pub fn answer(&self, node: NodeId) -> Result<&'a wire::ReplicasResponse, &'a str> {
+    /// Returns a node's report, or the reason that there is none.
+    pub fn report(&self, node: NodeId) -> Result<&'a wire::ReplicasResponse, &'a str> {
         let is_reachable = || self.catalog.nodes.get(&node).is_some_and(dnc_core::catalog::Node::is_reachable);
-        let not_asked =
+        let not_polled =
             || Err(if is_reachable() { "it has only just joined" } else { "another node has taken its address" });
-        self.said.get(&node).copied().unwrap_or_else(not_asked)
+        self.reports.get(&node).copied().unwrap_or_else(not_polled)
     }
 
-    /// What a node says is wrong with its disk.
-    pub fn ailment(&self, node: NodeId) -> Option<&'a str> {
-        let said = self.answer(node).ok()?;
-        (!said.ailment.is_empty()).then_some(said.ailment.as_str())
+    /// Returns the disk problem that a node reported, if any.
+    pub fn disk_error(&self, node: NodeId) -> Option<&'a str> {
+        let report = self.report(node).ok()?;
+        (!report.ailment.is_empty()).then_some(report.ailment.as_str())
     }
 
-    /// The nodes that did not answer.
-    pub fn away(&self) -> BTreeSet<NodeId> {
-        self.catalog.nodes.keys().copied().filter(|node| self.answer(*node).is_err()).collect()
+    /// Returns the nodes that did not respond.
+    pub fn unreachable_nodes(&self) -> BTreeSet<NodeId> {
+        self.catalog.nodes.keys().copied().filter(|node| self.report(*node).is_err()).collect()
     }
 
-    /// What a node said of its replica of a shard.
+    /// Returns a node's report on its replica of `shard`.
     pub fn replica(&self, shard: ShardId, node: NodeId) -> Option<&'a wire::Replica> {
         self.replicas.get(&(shard, node)).copied()
     }
 
-    /// One shard.
-    pub fn shard(&self, shard: ShardId) -> Option<&Shard> {
+    /// Returns a shard's status, or `None` if the ID is out of range.
+    pub fn shard(&self, shard: ShardId) -> Option<&ShardStatus> {
         self.shards.get(shard.0 as usize)
     }
 
-    /// How much of a shard's state has come to a node, estimated, in bytes: what it is being sent, or holds already.
-    pub fn arrived(&self, shard: ShardId, node: NodeId) -> u64 {
-        let whole = self.shard(shard).map_or(0, |shard| shard.bytes);
-        let there = |said: &wire::Replica| said.receiving_bytes.max(size(said));
-        self.replica(shard, node).map_or(0, |said| there(said).min(whole))
+    /// Estimates how much of a shard's state a node has received, counting a transfer in progress or the data it
+    /// already has.
+    pub fn transferred_bytes(&self, shard: ShardId, node: NodeId) -> u64 {
+        let total = self.shard(shard).map_or(0, |shard| shard.bytes);
+        let received = |report: &wire::Replica| report.receiving_bytes.max(transfer_size(report));
+        self.replica(shard, node).map_or(0, |report| received(report).min(total))
     }
 
-    /// The shards of which a node is to hold a replica, with the state of each.
-    pub fn held_by(&self, node: NodeId) -> impl Iterator<Item = (&Shard, State)> + '_ {
+    /// Returns the shards that the catalog assigns to `node`, with the state of its replica of each.
+    pub fn replicas_on(&self, node: NodeId) -> impl Iterator<Item = (&ShardStatus, ReplicaHealth)> + '_ {
         self.shards.iter().filter_map(move |shard| Some((shard, shard.state_on(node)?)))
     }
 
-    /// The node holds nothing, and nothing is on its way to it or from it.
+    /// Returns `true` if the node has no replicas and no pending moves to or from it.
     pub fn is_idle(&self, node: NodeId) -> bool {
         let plan = self.catalog.moves.plan.as_ref();
-        let moving = plan.is_some_and(|plan| plan.left.iter().any(|step| step.to == node || step.from == node));
-        !moving && self.held_by(node).next().is_none()
+        let moving = plan.is_some_and(|plan| plan.remaining.iter().any(|step| step.to == node || step.from == node));
+        !moving && self.replicas_on(node).next().is_none()
     }
 
-    fn look_at(&self, id: ShardId) -> Shard {
+    fn shard_status(&self, id: ShardId) -> ShardStatus {
         let voters = self.catalog.shard_map.replicas(id);
-        // Of two that believe to lead, the one with the newer log does.
-        let leads = |node: &&NodeId| self.replica(id, **node).filter(|replica| replica.leader == **node);
-        let newest = |node: &&NodeId| {
+        // If several replicas claim leadership, the one with the newest log wins.
+        let leader_claim = |node: &&NodeId| self.replica(id, **node).filter(|replica| replica.leader == **node);
+        let last_position = |node: &&NodeId| {
             let last = self.replica(id, **node).and_then(|replica| replica.last);
             last.map(|last| (last.term, last.index))
         };
         let hosts = self.catalog.hosts(id);
-        let leader = hosts.iter().filter(|node| leads(node).is_some()).max_by_key(newest).copied();
-        // The leader knows best how much there is; without it, whoever knows of most.
-        let there = || hosts.iter().filter_map(|node| self.replica(id, *node));
-        let telling = leader.and_then(|node| self.replica(id, node));
-        let telling = telling.or_else(|| there().max_by_key(|replica| (replica.resident_bytes, replica.suppressions)));
-        let (suppressions, numbers) = telling.map_or((0, 0), |said| (said.suppressions, said.resident_numbers));
-        Shard {
+        let leader = hosts.iter().filter(|node| leader_claim(node).is_some()).max_by_key(last_position).copied();
+        // Take the sizes from the leader, or from the largest replica if there is no leader.
+        let reports = || hosts.iter().filter_map(|node| self.replica(id, *node));
+        let size_source = leader.and_then(|node| self.replica(id, node));
+        let size_source =
+            size_source.or_else(|| reports().max_by_key(|replica| (replica.resident_bytes, replica.suppressions)));
+        let (suppressions, numbers) =
+            size_source.map_or((0, 0), |report| (report.suppressions, report.resident_numbers));
+        ShardStatus {
             id,
             leader,
             replicas: voters.iter().map(|node| (*node, self.state(id, *node, leader))).collect(),
             vacant: self.catalog.recoveries.vacant.get(&id).cloned().unwrap_or_default(),
             incoming: self.catalog.incoming(id).filter(|node| !voters.contains(node)),
-            bytes: telling.map_or(0, size),
+            bytes: size_source.map_or(0, transfer_size),
             suppressions,
             numbers,
         }
     }
 
-    fn state(&self, shard: ShardId, node: NodeId, leader: Option<NodeId>) -> State {
-        match (self.answer(node), self.replica(shard, node)) {
-            (Err(_), _) => State::Away,
-            (Ok(_), None) => State::Missing,
-            // A node that does not tell of its groups does not tell of its views either.
-            (Ok(_), Some(replica)) if replica.group.is_some() && !replica.has_view => State::Loading,
-            (Ok(_), Some(_)) if leader == Some(node) => State::Leader,
-            (Ok(_), Some(_)) => State::Follower,
+    fn state(&self, shard: ShardId, node: NodeId, leader: Option<NodeId>) -> ReplicaHealth {
+        match (self.report(node), self.replica(shard, node)) {
+            (Err(_), _) => ReplicaHealth::Unreachable,
+            (Ok(_), None) => ReplicaHealth::Missing,
+            // A node that omits `group` does not report `has_view` either.
+            (Ok(_), Some(replica)) if replica.group.is_some() && !replica.has_view => ReplicaHealth::Loading,
+            (Ok(_), Some(_)) if leader == Some(node) => ReplicaHealth::Leader,
+            (Ok(_), Some(_)) => ReplicaHealth::Follower,
         }
     }
 }
 
-/// What a replica's state takes to send, estimated, in bytes.
-fn size(said: &wire::Replica) -> u64 {
-    said.resident_bytes.saturating_add(said.suppressions.saturating_mul(SUPPRESSION))
+/// Estimates the bytes needed to send a replica's state.
+fn transfer_size(report: &wire::Replica) -> u64 {
+    report.resident_bytes.saturating_add(report.suppressions.saturating_mul(SUPPRESSION_BYTES))
 }
 
-// === impl Shard ===
+// === impl ShardStatus ===
 
-impl Shard {
-    /// The state of the replica on a node, if there is to be one.
-    pub fn state_on(&self, node: NodeId) -> Option<State> {
-        self.replicas.iter().find(|(at, _)| *at == node).map(|(_, state)| *state)
+impl ShardStatus {
+    /// Returns the state of the replica on `node`, or `None` if the catalog assigns none to it.
+    pub fn state_on(&self, node: NodeId) -> Option<ReplicaHealth> {
+        self.replicas.iter().find(|(host, _)| *host == node).map(|(_, state)| *state)
     }
 
-    /// Replicas that answer, and vote.
-    pub fn voting(&self) -> usize {
-        self.replicas.iter().filter(|(_, state)| state.votes()).count()
+    /// Returns the number of replicas that respond and vote.
+    pub fn voting_count(&self) -> usize {
+        self.replicas.iter().filter(|(_, state)| state.is_voting()).count()
     }
 
-    /// How many more may fail before it has no majority; `None` if it has none.
-    pub fn tolerates(&self) -> Option<usize> {
-        self.voting().checked_sub(self.replicas.len() / 2 + 1)
+    /// Returns how many more replicas can fail without losing the quorum, or `None` if it is already lost.
+    pub fn failures_tolerated(&self) -> Option<usize> {
+        self.voting_count().checked_sub(self.replicas.len() / 2 + 1)
     }
 
-    /// Not all of its replicas answer.
-    pub fn lacks_replicas(&self) -> bool {
-        self.voting() < self.replicas.len() + self.vacant.len()
+    /// Returns `true` if a replica is down or a replica slot is vacant.
+    pub fn is_under_replicated(&self) -> bool {
+        self.voting_count() < self.replicas.len() + self.vacant.len()
     }
 }
 
-// === impl State ===
+// === impl ReplicaHealth ===
 
-impl State {
-    /// It answers, and votes.
-    pub fn votes(self) -> bool {
+impl ReplicaHealth {
+    /// Returns `true` if the replica responds and votes.
+    pub fn is_voting(self) -> bool {
         matches!(self, Self::Leader | Self::Follower | Self::Loading)
     }
 
-    /// Its word in the API.
+    /// Returns the name used in the API.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Leader => "leader",
             Self::Follower => "follower",
             Self::Loading => "loading",
             Self::Missing => "missing",
-            Self::Away => "away",
+            Self::Unreachable => "away",
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixture::{Stand, four};
+    use super::super::fixture::{FakeReports, four_node_catalog};
     use super::*;
 
     #[test]
-    fn a_replica_counts_if_its_node_answers_and_runs_it() {
-        let catalog = four();
-        let stand = Stand::of(&catalog).away(3).without(2, 1);
-        let picture = ClusterSnapshot::new(&catalog, &stand.nodes);
-        assert_eq!(picture.shards[0].replicas, [(1, State::Leader), (2, State::Follower), (3, State::Away)]);
-        assert_eq!((picture.shards[0].tolerates(), picture.shards[0].lacks_replicas()), (Some(0), true));
-        assert_eq!(picture.shards[1].replicas[1], (2, State::Missing));
-        assert_eq!(picture.shards[1].tolerates(), None);
-        assert_eq!(picture.away(), [3].into());
-        assert!(picture.is_idle(4) && !picture.is_idle(3));
+    fn only_running_replicas_on_reachable_nodes_count() {
+        let catalog = four_node_catalog();
+        let reports = FakeReports::healthy(&catalog).with_down(3).without_replica(2, 1);
+        let snapshot = ClusterSnapshot::new(&catalog, &reports.nodes);
+        assert_eq!(
+            snapshot.shards[0].replicas,
+            [(1, ReplicaHealth::Leader), (2, ReplicaHealth::Follower), (3, ReplicaHealth::Unreachable)]
+        );
+        assert_eq!(
+            (snapshot.shards[0].failures_tolerated(), snapshot.shards[0].is_under_replicated()),
+            (Some(0), true)
+        );
+        assert_eq!(snapshot.shards[1].replicas[1], (2, ReplicaHealth::Missing));
+        assert_eq!(snapshot.shards[1].failures_tolerated(), None);
+        assert_eq!(snapshot.unreachable_nodes(), [3].into());
+        assert!(snapshot.is_idle(4) && !snapshot.is_idle(3));
     }
 
     #[test]
-    fn of_two_that_believe_to_lead_the_one_with_the_newer_log_does() {
-        let catalog = four();
-        let mut stand = Stand::of(&catalog);
-        let other = stand.replica(2, 0);
+    fn newest_log_wins_competing_leader_claims() {
+        let catalog = four_node_catalog();
+        let mut reports = FakeReports::healthy(&catalog);
+        let other = reports.replica(2, 0);
         other.leader = 2;
         other.last = Some(wire::LogPosition { term: 9, index: 1 });
-        let picture = ClusterSnapshot::new(&catalog, &stand.nodes);
-        assert_eq!((picture.shards[0].leader, picture.shards[1].leader), (Some(2), Some(1)));
+        let snapshot = ClusterSnapshot::new(&catalog, &reports.nodes);
+        assert_eq!((snapshot.shards[0].leader, snapshot.shards[1].leader), (Some(2), Some(1)));
     }
 
     #[test]
-    fn the_leader_says_how_much_a_shard_holds() {
-        let catalog = four();
-        let mut stand = Stand::of(&catalog);
-        (stand.replica(1, 0).resident_bytes, stand.replica(1, 0).suppressions) = (1_000, 2);
-        stand.replica(2, 0).resident_bytes = 9_999;
-        let picture = ClusterSnapshot::new(&catalog, &stand.nodes);
-        assert_eq!((picture.shards[0].bytes, picture.shards[0].suppressions), (1_000 + 2 * SUPPRESSION, 2));
+    fn shard_size_comes_from_the_leader() {
+        let catalog = four_node_catalog();
+        let mut reports = FakeReports::healthy(&catalog);
+        (reports.replica(1, 0).resident_bytes, reports.replica(1, 0).suppressions) = (1_000, 2);
+        reports.replica(2, 0).resident_bytes = 9_999;
+        let snapshot = ClusterSnapshot::new(&catalog, &reports.nodes);
+        assert_eq!((snapshot.shards[0].bytes, snapshot.shards[0].suppressions), (1_000 + 2 * SUPPRESSION_BYTES, 2));
     }
 
     #[test]
-    fn a_replica_without_the_views_versions_votes_and_is_not_done_loading() {
-        let catalog = four();
-        let mut stand = Stand::of(&catalog);
-        stand.replica(2, 0).has_view = false;
-        // One that tells nothing of its group is of an older release.
-        stand.replica(2, 1).has_view = false;
-        stand.replica(2, 1).group = None;
-        let picture = ClusterSnapshot::new(&catalog, &stand.nodes);
-        assert_eq!(picture.shards[0].replicas[1], (2, State::Loading));
-        assert_eq!(picture.shards[0].tolerates(), Some(1));
-        assert_eq!(picture.shards[1].replicas[1], (2, State::Follower));
+    fn replica_without_active_lists_is_loading_but_votes() {
+        let catalog = four_node_catalog();
+        let mut reports = FakeReports::healthy(&catalog);
+        reports.replica(2, 0).has_view = false;
+        // A replica that omits `group` runs an older release.
+        reports.replica(2, 1).has_view = false;
+        reports.replica(2, 1).group = None;
+        let snapshot = ClusterSnapshot::new(&catalog, &reports.nodes);
+        assert_eq!(snapshot.shards[0].replicas[1], (2, ReplicaHealth::Loading));
+        assert_eq!(snapshot.shards[0].failures_tolerated(), Some(1));
+        assert_eq!(snapshot.shards[1].replicas[1], (2, ReplicaHealth::Follower));
     }
 }

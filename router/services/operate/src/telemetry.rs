@@ -1,10 +1,10 @@
-//! The metrics of zones.
+//! Metrics for failure zones.
 
 use dnc_proto::v1::ZoneTolerance;
 use metrics::gauge;
 
-/// The cluster's zones; `None` if it has only one.
-pub fn zones(tolerance: Option<&ZoneTolerance>) {
-    gauge!("dnc_zones").set(tolerance.map_or(1, |it| it.zones));
-    gauge!("dnc_zones_critical").set(tolerance.map_or(1, |it| it.critical_zones.len()) as f64);
+/// Sets the zone gauges. `None` means that the cluster has a single zone.
+pub fn record_zones(tolerance: Option<&ZoneTolerance>) {
+    gauge!("dnc_zones").set(tolerance.map_or(1, |tolerance| tolerance.zones));
+    gauge!("dnc_zones_critical").set(tolerance.map_or(1, |tolerance| tolerance.critical_zones.len()) as f64);
 }

@@ -1,8 +1,8 @@
-//! The meta voters: what is wrong with them, and having them come, go, or begin anew.
+//! Diagnoses, adds, removes and replaces meta voters, the members of the Raft group that stores the catalog.
 //!
-//! Whether they may is decided by the voter that leads the others (`dnc_meta`).
+//! The meta leader (`dnc_meta`) decides whether a membership change is allowed.
 
-use dnc_cluster::decide;
+use dnc_cluster::commit;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_meta_client::VoterChange;
 use dnc_proto::internal::{VoterSeen, VoterState, VotersResponse};
@@ -10,19 +10,19 @@ use dnc_proto::v1;
 use tokio::time::Instant;
 use tracing::warn;
 
-use super::health::{FOR_A_DISK, Problem, Severity};
-use super::{Error, Operators};
+use super::health::{DISK_ADVICE, Problem, Severity};
+use super::{ClusterAdmin, Error};
 
-// === impl Operators ===
+// === impl ClusterAdmin ===
 
-impl Operators {
-    /// Has a meta voter that has lost its data folder begin anew with an empty one.
+impl ClusterAdmin {
+    /// Lets a meta voter that lost its data directory rejoin with an empty one.
     pub async fn replace_voter(&self, request: v1::ReplaceVoterRequest) -> Result<v1::VoterReplaced, Error> {
         let voter = request.voter;
         Ok(v1::VoterReplaced { voter, revision: self.change_voter(voter, VoterChange::Replace).await? })
     }
 
-    /// Has a meta voter take part that does not yet.
+    /// Adds a voter to the meta group.
     pub async fn add_voter(&self, request: v1::AddVoterRequest) -> Result<v1::VoterAdded, Error> {
         let voter = request.voter;
         let revision = self.change_voter(voter, VoterChange::Add).await?;
@@ -30,13 +30,13 @@ impl Operators {
         Ok(v1::VoterAdded {
             voter,
             voters,
-            note: dnc_diagnostic::messages(&note(voters)).concat(),
-            diagnostics: note(voters),
+            note: dnc_diagnostic::messages(&even_count_note(voters)).concat(),
+            diagnostics: even_count_note(voters),
             revision,
         })
     }
 
-    /// Has the other meta voters go on without one.
+    /// Removes a voter from the meta group.
     pub async fn remove_voter(&self, request: v1::RemoveVoterRequest) -> Result<v1::VoterRemoved, Error> {
         let voter = request.voter;
         let revision = self.change_voter(voter, VoterChange::Remove).await?;
@@ -44,33 +44,33 @@ impl Operators {
         Ok(v1::VoterRemoved {
             voter,
             voters,
-            note: dnc_diagnostic::messages(&note(voters)).concat(),
-            diagnostics: note(voters),
+            note: dnc_diagnostic::messages(&even_count_note(voters)).concat(),
+            diagnostics: even_count_note(voters),
             revision,
         })
     }
 
-    /// The catalog's revision when it was done.
+    /// Applies a membership change and returns the catalog revision after it.
     async fn change_voter(&self, voter: u64, change: VoterChange) -> Result<u64, Error> {
-        let deadline = decide::deadline();
-        if let Some(none) = leaderless(&self.cluster.voters().await) {
-            return Err(Error::Unfit(format!("{}: {}", none.what, none.advice)));
+        let deadline = commit::deadline();
+        if let Some(problem) = quorum_problem(&self.cluster.voters().await) {
+            return Err(Error::Precondition(format!("{}: {}", problem.diagnostic, problem.advice)));
         }
         warn!(voter, ?change, "changing the meta voters");
-        let left = deadline.saturating_duration_since(Instant::now());
-        let changed = self.cluster.change_voter(voter, change, left).await;
-        let (_, known) = decide::heard(&self.cluster, changed, deadline).await?;
-        Ok(known.catalog.revision)
+        let remaining = deadline.saturating_duration_since(Instant::now());
+        let result = self.cluster.change_voter(voter, change, remaining).await;
+        let (_, snapshot) = commit::await_revision(&self.cluster, result, deadline).await?;
+        Ok(snapshot.catalog.revision)
     }
 
-    /// How many there are, those included that have no vote yet; 0 if nobody says so.
+    /// Counts the group's members, including learners. Returns 0 if no voter responds.
     async fn count_voters(&self) -> u32 {
-        self.cluster.voters().await.map_or(0, |told| u32::try_from(told.members().count()).unwrap_or(u32::MAX))
+        self.cluster.voters().await.map_or(0, |response| u32::try_from(response.members().count()).unwrap_or(u32::MAX))
     }
 }
 
-/// What is to be known of so many voters.
-fn note(voters: u32) -> Vec<Diagnostic> {
+/// Returns a note if the number of voters is even.
+fn even_count_note(voters: u32) -> Vec<Diagnostic> {
     if voters == 0 || voters % 2 == 1 {
         return Vec::new();
     }
@@ -80,29 +80,34 @@ fn note(voters: u32) -> Vec<Diagnostic> {
     ]
 }
 
-/// What is not as it should be with the meta voters. Checks and opt-outs go on without any of them.
-pub fn problems(told: &Result<VotersResponse, String>) -> Vec<Problem> {
-    let leaderless = leaderless(told);
-    let Ok(told) = told else { return leaderless.into_iter().collect() };
-    let seen = told.voters.iter().filter_map(|voter| of_voter(voter, &started_without(voter.voter, told)));
-    leaderless.into_iter().chain(seen).chain(told.members().filter_map(|voter| unknown(voter.voter, told))).collect()
+/// Returns the problems of the meta voters. None is an outage, because checks and opt-outs work without any voter.
+pub fn problems(response: &Result<VotersResponse, String>) -> Vec<Problem> {
+    let no_quorum = quorum_problem(response);
+    let Ok(response) = response else { return no_quorum.into_iter().collect() };
+    let per_voter =
+        response.voters.iter().filter_map(|voter| voter_problem(voter, &members_omitting(voter.voter, response)));
+    no_quorum
+        .into_iter()
+        .chain(per_voter)
+        .chain(response.members().filter_map(|voter| unconfigured_voter(voter.voter, response)))
+        .collect()
 }
 
-/// The meta group cannot decide anything, or nobody knows. Who leads alone goes on as if it could, and others believe in it: so
-/// those who take part are counted, too.
-fn leaderless(told: &Result<VotersResponse, String>) -> Option<Problem> {
-    let why = match told {
-        Ok(told) if told.decides() => return None,
-        Ok(told) => {
-            let voting = told.voters.iter().filter(|seen| seen.state() == VoterState::Votes).count();
-            format!("{voting} of {} are voting", told.members().count())
+/// Reports a meta group that cannot commit changes or cannot be reached. A leader that has lost its quorum still claims
+/// leadership and its followers believe it, so the voting members are counted too.
+fn quorum_problem(response: &Result<VotersResponse, String>) -> Option<Problem> {
+    let detail = match response {
+        Ok(response) if response.has_quorum() => return None,
+        Ok(response) => {
+            let voting = response.voters.iter().filter(|report| report.state() == VoterState::Votes).count();
+            format!("{voting} of {} are voting", response.members().count())
         }
-        Err(why) => format!("none is reachable: {why}"),
+        Err(detail) => format!("none is reachable: {detail}"),
     };
     Some(Problem {
         severity: Severity::Degraded,
-        what: reason!("meta_unavailable").message(format!(
-            "the meta group has no leader with a quorum ({why}), so imports, rule changes, node joins and other \
+        diagnostic: reason!("meta_unavailable").message(format!(
+            "the meta group has no leader with a quorum ({detail}), so imports, rule changes, node joins and other \
              metadata changes are blocked"
         )),
         advice: "an election takes about 2 seconds; if this persists, restart voters until a majority is running"
@@ -110,10 +115,10 @@ fn leaderless(told: &Result<VotersResponse, String>) -> Option<Problem> {
     })
 }
 
-/// "voters 1, 2", those that belong to the group and were started with a list without this one; empty if there are none.
-fn started_without(voter: u64, told: &VotersResponse) -> String {
-    let lack = |seen: &&VoterSeen| !seen.configured.is_empty() && !seen.configured.contains(&voter);
-    let ids: Vec<String> = told.members().filter(lack).map(|seen| seen.voter.to_string()).collect();
+/// Formats the members whose `--voters` list omits `voter`, as "voters 1, 2". Empty if there are none.
+fn members_omitting(voter: u64, response: &VotersResponse) -> String {
+    let omits_voter = |report: &&VoterSeen| !report.configured.is_empty() && !report.configured.contains(&voter);
+    let ids: Vec<String> = response.members().filter(omits_voter).map(|report| report.voter.to_string()).collect();
     match ids.as_slice() {
         [] => String::new(),
         [one] => format!("voter {one}"),
@@ -121,33 +126,33 @@ fn started_without(voter: u64, told: &VotersResponse) -> String {
     }
 }
 
-/// A voter that others cannot reach, because they were started without it.
-fn unknown(voter: u64, told: &VotersResponse) -> Option<Problem> {
-    let without = Some(started_without(voter, told)).filter(|without| !without.is_empty())?;
+/// Reports a voter that others cannot reach because it is missing from their `--voters` lists.
+fn unconfigured_voter(voter: u64, response: &VotersResponse) -> Option<Problem> {
+    let omitted_by = Some(members_omitting(voter, response)).filter(|omitted_by| !omitted_by.is_empty())?;
     Some(Problem {
         severity: Severity::Degraded,
-        what: reason!("voter_not_configured", voter).message(format!(
-            "meta voter {voter} is missing from the --voters list of {without}, so it is unreachable from there"
+        diagnostic: reason!("voter_not_configured", voter).message(format!(
+            "meta voter {voter} is missing from the --voters list of {omitted_by}, so it is unreachable from there"
         )),
         advice: format!(
-            "restart {without} with a list that includes it, or remove it from the group: dnc cluster \
+            "restart {omitted_by} with a list that includes it, or remove it from the group: dnc cluster \
              remove-voter {voter}"
         ),
     })
 }
 
-/// What is wrong with one. `without` are those that were started without it.
-fn of_voter(seen: &VoterSeen, without: &str) -> Option<Problem> {
-    let VoterSeen { voter, address, why, .. } = seen;
+/// Returns one voter's problem, if any. `omitted_by` lists the members whose `--voters` list omits it.
+fn voter_problem(report: &VoterSeen, omitted_by: &str) -> Option<Problem> {
+    let VoterSeen { voter, address, why: error, .. } = report;
     let mut severity = Severity::Degraded;
-    let (what, advice) = match seen.state() {
-        VoterState::Votes if why.is_empty() => return None,
-        // Nobody could ask it: that is another problem.
-        _ if seen.belongs() && address.is_empty() => return None,
+    let (diagnostic, advice) = match report.state() {
+        VoterState::Votes if error.is_empty() => return None,
+        // A member without an address could not be polled. That is reported as a separate problem.
+        _ if report.is_member() && address.is_empty() => return None,
         VoterState::Votes => (
             reason!("voter_read_only", voter)
-                .message(format!("meta voter {voter} is read-only and cannot lead: {why}")),
-            FOR_A_DISK.to_owned(),
+                .message(format!("meta voter {voter} is read-only and cannot lead: {error}")),
+            DISK_ADVICE.to_owned(),
         ),
         VoterState::Learns => (
             reason!("voter_catching_up", voter)
@@ -161,10 +166,10 @@ fn of_voter(seen: &VoterSeen, without: &str) -> Option<Problem> {
         ),
         VoterState::New => {
             severity = Severity::Notice;
-            let restart = match without {
+            let restart = match omitted_by {
                 "" => String::new(),
-                without => {
-                    format!("restart {without}, one at a time, with a --voters list that includes it; then ")
+                omitted_by => {
+                    format!("restart {omitted_by}, one at a time, with a --voters list that includes it; then ")
                 }
             };
             (
@@ -177,7 +182,7 @@ fn of_voter(seen: &VoterSeen, without: &str) -> Option<Problem> {
             severity = Severity::Notice;
             (
                 reason!("voter_not_member", voter).message(format!(
-                    "meta voter {voter} is in the --voters lists but is not a member of the group ({why})"
+                    "meta voter {voter} is in the --voters lists but is not a member of the group ({error})"
                 )),
                 format!(
                     "remove it from the lists, or start it with an empty data directory and run: dnc cluster \
@@ -186,103 +191,110 @@ fn of_voter(seen: &VoterSeen, without: &str) -> Option<Problem> {
             )
         }
         VoterState::Silent | VoterState::Unspecified => (
-            reason!("voter_unreachable", voter).message(format!("meta voter {voter} is unreachable ({why})")),
+            reason!("voter_unreachable", voter).message(format!("meta voter {voter} is unreachable ({error})")),
             format!(
                 "restart it at {address}; if its data is lost or corrupt, start it with an empty data directory \
                  and run: dnc cluster replace-voter {voter}"
             ),
         ),
     };
-    Some(Problem { severity, what, advice })
+    Some(Problem { severity, diagnostic, advice })
 }
 
 #[cfg(test)]
 mod tests {
-    use dnc_cluster::testing::Fake;
-    use dnc_core::failure::{Failure, Kind};
+    use dnc_cluster::testing::FakeCluster;
+    use dnc_core::failure::{Failure, FailureKind};
 
     use super::*;
 
-    fn operators<const N: usize>(states: [VoterState; N]) -> (Fake, Operators) {
-        let fake = Fake::founded();
-        fake.voters_are(states);
-        (fake.clone(), Operators::new(fake.into()))
+    fn cluster_with_voters<const N: usize>(states: [VoterState; N]) -> (FakeCluster, ClusterAdmin) {
+        let fake = FakeCluster::bootstrapped();
+        fake.set_voter_states(states);
+        (fake.clone(), ClusterAdmin::new(fake.into()))
     }
 
-    async fn said(operators: &Operators) -> Vec<String> {
-        let problems = operators.status(true).await.problems;
+    async fn voter_advice(admin: &ClusterAdmin) -> Vec<String> {
+        let problems = admin.status(true).await.problems;
         problems.into_iter().filter(|problem| problem.what.contains("meta")).map(|problem| problem.advice).collect()
     }
 
     #[tokio::test]
-    async fn a_voter_that_has_lost_its_folder_begins_anew_when_it_is_told_to() {
+    async fn voter_that_lost_its_data_can_be_replaced() {
         use VoterState::{Learns, Lost, Votes};
-        let (fake, operators) = operators([Votes, Votes, Lost]);
-        assert_eq!(said(&operators).await, ["replace it: dnc cluster replace-voter 3"]);
+        let (fake, admin) = cluster_with_voters([Votes, Votes, Lost]);
+        assert_eq!(voter_advice(&admin).await, ["replace it: dnc cluster replace-voter 3"]);
         for _ in 0..2 {
-            let replaced = operators.replace_voter(v1::ReplaceVoterRequest { voter: 3 }).await.expect("it is lost");
-            assert_eq!((replaced.voter, replaced.revision), (3, fake.known().catalog.revision));
+            let replaced =
+                admin.replace_voter(v1::ReplaceVoterRequest { voter: 3 }).await.expect("the voter lost its data");
+            assert_eq!((replaced.voter, replaced.revision), (3, fake.snapshot().catalog.revision));
         }
-        assert_eq!(fake.shared().voters().await.expect("told").voters[2].state(), Learns);
-        assert!(said(&operators).await[0].starts_with("wait"));
-        fake.voters_are([Votes; 3]);
-        assert!(said(&operators).await.is_empty());
+        assert_eq!(fake.shared().voters().await.expect("the voters' state").voters[2].state(), Learns);
+        assert!(voter_advice(&admin).await[0].starts_with("wait"));
+        fake.set_voter_states([Votes; 3]);
+        assert!(voter_advice(&admin).await.is_empty());
     }
 
     #[tokio::test]
-    async fn a_voter_that_answers_with_its_data_or_not_at_all_stays() {
+    async fn healthy_or_unreachable_voter_cannot_be_replaced() {
         use VoterState::{Silent, Votes};
-        let (_, operators) = operators([Votes, Votes, Silent]);
+        let (_, admin) = cluster_with_voters([Votes, Votes, Silent]);
         assert!(
-            said(&operators).await[0]
+            voter_advice(&admin).await[0]
                 .contains("start it with an empty data directory and run: dnc cluster replace-voter 3")
         );
-        for (voter, kind) in [(1, Kind::Precondition), (3, Kind::Precondition), (4, Kind::NotFound)] {
-            let why = operators.replace_voter(v1::ReplaceVoterRequest { voter }).await.expect_err("it stays");
-            assert_eq!(why.kind(), kind, "{why}");
+        for (voter, kind) in
+            [(1, FailureKind::Precondition), (3, FailureKind::Precondition), (4, FailureKind::NotFound)]
+        {
+            let error =
+                admin.replace_voter(v1::ReplaceVoterRequest { voter }).await.expect_err("the replacement should fail");
+            assert_eq!(error.kind(), kind, "{error}");
         }
     }
 
     #[tokio::test]
-    async fn without_a_majority_nobody_is_replaced() {
+    async fn replacement_requires_quorum() {
         use VoterState::{Lost, Silent, Votes};
-        let (_, operators) = operators([Votes, Silent, Lost]);
-        assert!(said(&operators).await[0].contains("restart voters until a majority is running"));
-        let why = operators.replace_voter(v1::ReplaceVoterRequest { voter: 3 }).await.expect_err("no majority");
-        assert!(why.kind() == Kind::Precondition && why.to_string().contains("1 of 3 are voting"), "{why}");
+        let (_, admin) = cluster_with_voters([Votes, Silent, Lost]);
+        assert!(voter_advice(&admin).await[0].contains("restart voters until a majority is running"));
+        let error = admin.replace_voter(v1::ReplaceVoterRequest { voter: 3 }).await.expect_err("no quorum");
+        assert!(
+            error.kind() == FailureKind::Precondition && error.to_string().contains("1 of 3 are voting"),
+            "{error}"
+        );
     }
 
     #[tokio::test]
-    async fn a_voter_is_added_and_removed_and_an_even_number_is_worth_a_note() {
+    async fn voters_are_added_and_removed_with_a_note_on_even_counts() {
         use VoterState::{New, Outside, Votes};
-        let (fake, operators) = operators([Votes, Votes, Votes, New]);
-        assert_eq!(said(&operators).await, ["add it: dnc cluster add-voter 4"]);
-        let status = operators.status(true).await;
+        let (fake, admin) = cluster_with_voters([Votes, Votes, Votes, New]);
+        assert_eq!(voter_advice(&admin).await, ["add it: dnc cluster add-voter 4"]);
+        let status = admin.status(true).await;
         assert!(status.problems.iter().any(|problem| problem.severity == "notice" && problem.what.contains("voter 4")));
         assert!(status.members.iter().all(|member| member.id != Some(4) || member.role != "voter"));
         for _ in 0..2 {
-            let added = operators.add_voter(v1::AddVoterRequest { voter: 4 }).await.expect("it is there");
+            let added = admin.add_voter(v1::AddVoterRequest { voter: 4 }).await.expect("the voter is running");
             assert_eq!((added.voter, added.voters), (4, 4));
             assert_eq!(added.note, "4 voters tolerate no more failures than 3: add or remove one");
         }
-        let removed = operators.remove_voter(v1::RemoveVoterRequest { voter: 2 }).await.expect("it may go");
+        let removed = admin.remove_voter(v1::RemoveVoterRequest { voter: 2 }).await.expect("the removal is allowed");
         assert_eq!((removed.voters, removed.note.as_str()), (3, ""));
-        assert_eq!(fake.shared().voters().await.expect("told").voters[1].state(), Outside);
-        assert!(said(&operators).await.iter().any(|advice| advice.starts_with("remove it from the lists")));
-        let why = operators.add_voter(v1::AddVoterRequest { voter: 2 }).await.expect_err("its folder is an old one");
-        assert_eq!(why.kind(), Kind::Precondition, "{why}");
+        assert_eq!(fake.shared().voters().await.expect("the voters' state").voters[1].state(), Outside);
+        assert!(voter_advice(&admin).await.iter().any(|advice| advice.starts_with("remove it from the lists")));
+        let error = admin.add_voter(v1::AddVoterRequest { voter: 2 }).await.expect_err("its data directory is stale");
+        assert_eq!(error.kind(), FailureKind::Precondition, "{error}");
     }
 
     #[tokio::test]
-    async fn a_voter_that_others_were_started_without_is_named_with_what_mends_it() {
+    async fn voter_missing_from_peer_lists_is_reported_with_fix() {
         use VoterState::{New, Votes};
-        let (fake, operators) = operators([Votes, Votes, New]);
-        fake.voters_know(&[1, 2]);
+        let (fake, admin) = cluster_with_voters([Votes, Votes, New]);
+        fake.set_configured_voters(&[1, 2]);
         let restart = "restart voters 1, 2, one at a time, with a --voters list that includes it; then add it";
-        assert!(said(&operators).await[0].starts_with(restart));
-        fake.voters_are([Votes; 3]);
-        fake.voters_know(&[1, 3]);
-        let advice = said(&operators).await;
+        assert!(voter_advice(&admin).await[0].starts_with(restart));
+        fake.set_voter_states([Votes; 3]);
+        fake.set_configured_voters(&[1, 3]);
+        let advice = voter_advice(&admin).await;
         assert!(advice.len() == 1 && advice[0].ends_with("dnc cluster remove-voter 2"), "{advice:?}");
     }
 }

@@ -1,5 +1,5 @@
-//! What callers keep here themselves, entry by entry: opt-outs ([`suppress`]), exemptions ([`exempt`]) and rules ([`rules`]).
-//! [`sweep`] ends those whose time has come.
+//! The records that clients manage individually: opt-outs ([`suppress`]), exemptions ([`exempt`]) and blocking rules
+//! ([`rules`]). [`sweep`] removes expired records.
 
 mod api;
 pub mod exempt;

@@ -1,19 +1,19 @@
-//! Rules: patterns that list numbers without naming them, made and removed.
+//! Adds, lists and removes rules: patterns that block every matching number.
 //!
-//! A rule is acknowledged once no router anywhere can judge without it (`decide`). A tenant sees its own rules and the
-//! global ones, never another tenant's, and removes its own alone; global ones are the default tenant's to make and
-//! remove.
+//! A change is acknowledged only once no router can evaluate a check without it (see `dnc_cluster::commit`). A tenant
+//! sees its own rules and the global ones, never another tenant's, and can remove only its own. Only the default tenant
+//! can add or remove global rules.
 
 use std::sync::Arc;
 
 use dnc_clock::now_ms;
 use dnc_cluster::SharedCluster;
-use dnc_cluster::decide::{self, ChangeError};
-use dnc_core::catalog::{Change, Refusal};
-use dnc_core::failure::{Failure, Invalid, Kind, MAX_ID_BYTES};
-use dnc_core::ids::{BadRequestId, RequestId, TenantId};
+use dnc_cluster::commit::{self, ChangeError};
+use dnc_core::catalog::{CatalogRejection, Change};
+use dnc_core::failure::{Failure, FailureKind, InvalidField, MAX_ID_BYTES};
+use dnc_core::ids::{ParseRequestIdError, RequestId, TenantId};
 use dnc_core::rule::{Pattern, Rule};
-use dnc_core::suppression::MAX_TEXT;
+use dnc_core::suppression::MAX_TEXT_BYTES;
 use dnc_core::tenant::DEFAULT_TENANT_ID;
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_meta_client::{CatalogCache, CatalogSnapshot};
@@ -25,34 +25,34 @@ use uuid::Uuid;
 
 use crate::telemetry;
 
-/// Makes, shows and removes rules.
+/// Adds, lists and removes rules.
 #[derive(Clone)]
 pub struct Rules {
     cluster: SharedCluster,
 }
 
-/// Why there is no rule to show, or why it was not made or removed.
+/// An error from reading, adding or removing a rule.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A field is wrong.
+    /// A request field is invalid.
     #[error(transparent)]
-    Invalid(#[from] Invalid),
-    /// No such rule, or none that this tenant sees.
+    Invalid(#[from] InvalidField),
+    /// The rule does not exist, or belongs to another tenant.
     #[error("no rule has this ID")]
-    Unknown,
-    /// A global rule, and another tenant than the default one.
+    NotFound,
+    /// A tenant other than the default one tried to change a global rule.
     #[error("only the `default` tenant can add or remove global rules")]
-    Global,
-    /// It is not decided, or not everywhere.
-    #[error("{why} (request_id {request})")]
+    DefaultTenantRequired,
+    /// The new rule was not committed, or not confirmed by every shard.
+    #[error("{cause} (request_id {request_id})")]
     NotAdded {
-        /// Why.
+        /// The error from the catalog change.
         #[source]
-        why: ChangeError,
-        /// Names the request.
-        request: RequestId,
+        cause: ChangeError,
+        /// The ID that makes a retry idempotent.
+        request_id: RequestId,
     },
-    /// It is not decided, or not everywhere.
+    /// The change was not committed, or not confirmed by every shard.
     #[error(transparent)]
     Change(#[from] ChangeError),
 }
@@ -60,66 +60,70 @@ pub enum Error {
 // === impl Failure for Error ===
 
 impl Failure for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FailureKind {
         match self {
-            Error::Invalid(_) => Kind::Invalid,
-            Error::Unknown => Kind::NotFound,
-            Error::Global => Kind::Precondition,
-            Error::NotAdded { why, .. } | Error::Change(why) => why.kind(),
+            Error::Invalid(_) => FailureKind::Invalid,
+            Error::NotFound => FailureKind::NotFound,
+            Error::DefaultTenantRequired => FailureKind::Precondition,
+            Error::NotAdded { cause: error, .. } | Error::Change(error) => error.kind(),
         }
     }
 
-    fn invalid(&self) -> Option<&Invalid> {
-        if let Error::Invalid(why) = self { Some(why) } else { None }
+    fn invalid_field(&self) -> Option<&InvalidField> {
+        if let Error::Invalid(error) = self { Some(error) } else { None }
     }
 }
 
 // === impl Rules ===
 
 impl Rules {
-    /// The rules of this cluster.
+    /// Creates the service for `cluster`.
     pub fn new(cluster: SharedCluster) -> Self {
         Self { cluster }
     }
 
-    /// The rules that a tenant sees, of one type or all, in the order of their ids; and the catalog they are in.
-    pub fn list(&self, tenant: TenantId, kind: &str) -> Result<(Arc<CatalogSnapshot>, Vec<Arc<Rule>>), Invalid> {
+    /// Returns the rules visible to `tenant`, ordered by ID, and the snapshot they came from. An empty `kind` means all
+    /// types.
+    pub fn list(&self, tenant: TenantId, kind: &str) -> Result<(Arc<CatalogSnapshot>, Vec<Arc<Rule>>), InvalidField> {
         if !["", "area_code", "exchange", "prefix", "regex"].contains(&kind) {
-            return Err(Invalid::new("type", "must be area_code, exchange, prefix or regex"));
+            return Err(InvalidField::new("type", "must be area_code, exchange, prefix or regex"));
         }
-        let known = self.cluster.known();
-        let rules = known.catalog.rules.values().filter(|rule| sees(tenant, rule));
+        let snapshot = self.cluster.snapshot();
+        let rules = snapshot.catalog.rules.values().filter(|rule| is_visible_to(tenant, rule));
         let rules = rules.filter(|rule| kind.is_empty() || rule.pattern.kind() == kind).cloned().collect();
-        Ok((known, rules))
+        Ok((snapshot, rules))
     }
 
-    /// One rule that a tenant sees; waits a moment for one that another router may just have made.
+    /// Returns a rule visible to `tenant`. Waits briefly for an unknown ID, which another router may have just added.
     pub async fn get(&self, tenant: TenantId, id: &str) -> Result<(Arc<CatalogSnapshot>, Arc<Rule>), Error> {
-        let id: RequestId = id.parse().map_err(|why: BadRequestId| Invalid::new("id", why.to_string()))?;
-        let known = decide::recent(&self.cluster, |catalog| catalog.rules.contains_key(&id)).await;
-        let rule = known.catalog.rules.get(&id).filter(|rule| sees(tenant, rule)).cloned();
-        rule.map(|rule| (known, rule)).ok_or(Error::Unknown)
+        let id: RequestId =
+            id.parse().map_err(|error: ParseRequestIdError| InvalidField::new("id", error.to_string()))?;
+        let snapshot = commit::wait_briefly(&self.cluster, |catalog| catalog.rules.contains_key(&id)).await;
+        let rule = snapshot.catalog.rules.get(&id).filter(|rule| is_visible_to(tenant, rule)).cloned();
+        rule.map(|rule| (snapshot, rule)).ok_or(Error::NotFound)
     }
 
-    /// Adds a rule; one that repeats a request finds what that made.
+    /// Adds a rule. A retry with the same request ID returns the rule that the first attempt created.
     pub async fn add(
         &self,
         tenant: TenantId,
         request: v1::AddRuleRequest,
     ) -> Result<(Arc<CatalogSnapshot>, Arc<Rule>), Error> {
-        let deadline = decide::deadline();
-        let pattern = Pattern::parse(&request.r#type, &request.pattern).map_err(|why| {
-            let field = if why == dnc_core::rule::BadPattern::Type { "type" } else { "pattern" };
-            Invalid::new(field, why.to_string())
+        let deadline = commit::deadline();
+        let pattern = Pattern::parse(&request.r#type, &request.pattern).map_err(|error| {
+            let field = if error == dnc_core::rule::PatternError::Type { "type" } else { "pattern" };
+            InvalidField::new(field, error.to_string())
         })?;
-        Invalid::limit("description", &request.description, MAX_TEXT)?;
-        Invalid::limit("author", &request.author, MAX_ID_BYTES)?;
+        InvalidField::check_len("description", &request.description, MAX_TEXT_BYTES)?;
+        InvalidField::check_len("author", &request.author, MAX_ID_BYTES)?;
         let id = match request.request_id.as_str() {
             "" => RequestId(Uuid::now_v7().as_u128()),
-            given => given.parse().map_err(|why: BadRequestId| Invalid::new("request_id", why.to_string()))?,
+            text => {
+                text.parse().map_err(|error: ParseRequestIdError| InvalidField::new("request_id", error.to_string()))?
+            }
         };
         if request.global && tenant != DEFAULT_TENANT_ID {
-            return Err(Error::Global);
+            return Err(Error::DefaultTenantRequired);
         }
         let mut rule = Rule {
             id,
@@ -129,67 +133,68 @@ impl Rules {
             author: request.author,
             created_ms: now_ms(),
         };
-        let known = self.insert(&mut rule, deadline).await.map_err(|why| Error::NotAdded { why, request: id })?;
+        let snapshot =
+            self.insert(&mut rule, deadline).await.map_err(|error| Error::NotAdded { cause: error, request_id: id })?;
         let id = rule.id;
-        info!(rule = %id, tenant = %tenant, kind = rule.pattern.kind(), global = request.global, "rule added");
-        // As the first of repeated requests made it.
-        let rule = known.catalog.rules.get(&id).cloned().unwrap_or_else(|| Arc::new(rule));
-        Ok((known, rule))
+        info!(rule = %id, %tenant, kind = rule.pattern.kind(), global = request.global, "rule added");
+        // If this is a retry, return the rule that the first attempt stored.
+        let rule = snapshot.catalog.rules.get(&id).cloned().unwrap_or_else(|| Arc::new(rule));
+        Ok((snapshot, rule))
     }
 
-    /// Adds a rule. Its id is the request's, unless a rule of another owner has that: then it is derived from the request's.
+    /// Commits a rule. Its ID is the request ID, or is derived from it if another owner's rule already has that ID.
     async fn insert(&self, rule: &mut Rule, deadline: Instant) -> Result<Arc<CatalogSnapshot>, ChangeError> {
-        let known = self.cluster.known();
-        // Keyed, so that no tenant can take the derived id first.
-        let key = known.catalog.hmac_key().ok_or(ChangeError::Refused(Refusal::NotFounded))?;
-        let derived = rule.id.within(&[&key[..], &rule.tenant.map_or(0, |tenant| tenant.0).to_be_bytes()].concat());
-        if !known.catalog.rules.contains_key(&derived) {
-            let decided = decide::decide(&self.cluster, &Change::AddRule(rule.clone()), deadline).await;
-            if !matches!(decided, Err(ChangeError::Refused(Refusal::RuleIdTaken))) {
-                return Ok(decided?.1);
+        let snapshot = self.cluster.snapshot();
+        // The derivation uses a secret key, so that no tenant can predict the derived ID and claim it first.
+        let key = snapshot.catalog.hmac_key().ok_or(ChangeError::Rejected(CatalogRejection::NotBootstrapped))?;
+        let derived = rule.id.namespaced(&[&key[..], &rule.tenant.map_or(0, |tenant| tenant.0).to_be_bytes()].concat());
+        if !snapshot.catalog.rules.contains_key(&derived) {
+            let result = commit::propose_and_confirm(&self.cluster, &Change::AddRule(rule.clone()), deadline).await;
+            if !matches!(result, Err(ChangeError::Rejected(CatalogRejection::RuleIdTaken))) {
+                return Ok(result?.1);
             }
-            let (_, known) = decide::propose(&self.cluster, &Change::Read, deadline).await?;
-            if known.catalog.rules.get(&rule.id).is_some_and(|other| other.tenant == rule.tenant) {
-                return Ok(decided?.1);
+            let (_, snapshot) = commit::propose(&self.cluster, &Change::Read, deadline).await?;
+            if snapshot.catalog.rules.get(&rule.id).is_some_and(|other| other.tenant == rule.tenant) {
+                return Ok(result?.1);
             }
         }
         rule.id = derived;
-        Ok(decide::decide(&self.cluster, &Change::AddRule(rule.clone()), deadline).await?.1)
+        Ok(commit::propose_and_confirm(&self.cluster, &Change::AddRule(rule.clone()), deadline).await?.1)
     }
 
     /// Removes a rule of this tenant.
     pub async fn remove(&self, tenant: TenantId, id: &str) -> Result<Arc<Rule>, Error> {
-        let deadline = decide::deadline();
+        let deadline = commit::deadline();
         let (_, rule) = self.get(tenant, id).await?;
         if rule.tenant.is_none() && tenant != DEFAULT_TENANT_ID {
-            return Err(Error::Global);
+            return Err(Error::DefaultTenantRequired);
         }
-        decide::decide(&self.cluster, &Change::RemoveRule { rule: rule.id }, deadline).await?;
-        info!(rule = %rule.id, tenant = %tenant, "rule removed");
+        commit::propose_and_confirm(&self.cluster, &Change::RemoveRule { rule: rule.id }, deadline).await?;
+        info!(rule = %rule.id, %tenant, "rule removed");
         Ok(rule)
     }
 }
 
-/// Whether a rule holds for a tenant's checks, and so may be shown to it.
-fn sees(tenant: TenantId, rule: &Rule) -> bool {
+/// A rule is visible to a tenant if it applies to that tenant's checks.
+fn is_visible_to(tenant: TenantId, rule: &Rule) -> bool {
     rule.tenant.is_none_or(|owner| owner == tenant)
 }
 
-/// Keeps the number of rules that are in force on this router as a metric, until `stop`.
-pub async fn count(cache: CatalogCache, stop: CancellationToken) {
+/// Keeps the gauge of this router's active rules up to date until `stop` is canceled.
+pub async fn update_metrics(cache: CatalogCache, stop: CancellationToken) {
     let mut revisions = cache.subscribe();
-    let mut view = None;
+    let mut last_revision = None;
     loop {
         revisions.borrow_and_update();
-        let known = cache.get();
-        if view != Some(known.view.revision) {
-            view = Some(known.view.revision);
+        let snapshot = cache.get();
+        if last_revision != Some(snapshot.view.revision) {
+            last_revision = Some(snapshot.view.revision);
             let mut counts = [("area_code", 0u32), ("exchange", 0), ("prefix", 0), ("regex", 0)];
-            for rule in known.catalog.rules.values() {
+            for rule in snapshot.catalog.rules.values() {
                 let kind = rule.pattern.kind();
                 counts.iter_mut().filter(|(name, _)| *name == kind).for_each(|(_, count)| *count += 1);
             }
-            counts.iter().for_each(|(kind, count)| telemetry::rules(kind, *count));
+            counts.iter().for_each(|(kind, count)| telemetry::set_rule_count(kind, *count));
         }
         tokio::select! {
             changed = revisions.changed() => if changed.is_err() { return },
@@ -201,19 +206,19 @@ pub async fn count(cache: CatalogCache, stop: CancellationToken) {
 impl Diagnose for Error {
     fn reason(&self) -> Reason {
         match self {
-            Self::Invalid(why) => why.reason(),
-            Self::Unknown => reason!("rule_not_found"),
-            Self::Global => reason!("default_tenant_required"),
-            Self::NotAdded { why, .. } => why.reason(),
-            Self::Change(why) => why.reason(),
+            Self::Invalid(error) => error.reason(),
+            Self::NotFound => reason!("rule_not_found"),
+            Self::DefaultTenantRequired => reason!("default_tenant_required"),
+            Self::NotAdded { cause: error, .. } => error.reason(),
+            Self::Change(error) => error.reason(),
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use dnc_cluster::testing::{Fake, number};
-    use dnc_core::tenant::Terms;
+    use dnc_cluster::testing::{FakeCluster, number};
+    use dnc_core::tenant::ListTerms;
     use dnc_proto::v1::AddRuleRequest;
 
     use super::*;
@@ -227,10 +232,10 @@ mod tests {
     }
 
     /// A cluster with a second tenant.
-    fn founded() -> (Fake, TenantId) {
-        let fake = Fake::founded();
-        fake.change(Change::CreateTenant { name: "acme".into(), terms: Terms::everything() });
-        let acme = fake.known().catalog.tenant_named("acme").expect("a tenant").id;
+    fn two_tenant_cluster() -> (FakeCluster, TenantId) {
+        let fake = FakeCluster::bootstrapped();
+        fake.change(Change::CreateTenant { name: "acme".into(), terms: ListTerms::everything() });
+        let acme = fake.snapshot().catalog.tenant_named("acme").expect("a tenant").id;
         (fake, acme)
     }
 
@@ -240,64 +245,70 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_rule_is_in_the_view_and_behind_a_barrier_before_it_is_answered() {
-        let (fake, _) = founded();
+    async fn rule_is_active_on_all_shards_before_it_is_acknowledged() {
+        let (fake, _) = two_tenant_cluster();
         let rules = Rules::new(fake.shared());
         for (kind, pattern) in [("area_code", "201"), ("exchange", "555"), ("prefix", "201555"), ("regex", "^\\+1201")]
         {
-            let (known, rule) = rules.add(DEFAULT_TENANT_ID, request(kind, pattern)).await.expect(kind);
+            let (snapshot, rule) = rules.add(DEFAULT_TENANT_ID, request(kind, pattern)).await.expect(kind);
             assert_eq!((rule.pattern.kind(), rule.pattern.to_string().as_str()), (kind, pattern));
-            assert_eq!(fake.barriers().last(), Some(&known.catalog.revision));
+            assert_eq!(fake.barriers().last(), Some(&snapshot.catalog.revision));
         }
-        assert_eq!(fake.known().view.rules.matching(number("2015550100"), DEFAULT_TENANT_ID).len(), 4);
+        assert_eq!(fake.snapshot().view.rules.matching(number("2015550100"), DEFAULT_TENANT_ID).len(), 4);
         let (_, regexes) = rules.list(DEFAULT_TENANT_ID, "regex").expect("rules");
         assert_eq!(regexes.len(), 1);
     }
 
     #[tokio::test]
-    async fn a_repeated_request_finds_the_rule_that_the_first_one_made() {
-        let (fake, acme) = founded();
+    async fn retry_returns_the_original_rule() {
+        let (fake, acme) = two_tenant_cluster();
         let rules = Rules::new(fake.into());
         let id = "01234567-89ab-cdef-0123-456789abcdef";
-        let asked = AddRuleRequest { request_id: id.into(), ..request("area_code", "201") };
-        let (_, first) = rules.add(acme, asked.clone()).await.expect("added");
-        let (_, again) = rules.add(acme, asked.clone()).await.expect("found");
+        let add_request = AddRuleRequest { request_id: id.into(), ..request("area_code", "201") };
+        let (_, first) = rules.add(acme, add_request.clone()).await.expect("added");
+        let (_, again) = rules.add(acme, add_request.clone()).await.expect("the retry should succeed");
         assert_eq!(first, again);
-        let other = rules.add(acme, AddRuleRequest { pattern: "202".into(), ..asked }).await.expect_err("another");
-        assert_eq!(other.kind(), Kind::Exists);
+        let other = rules
+            .add(acme, AddRuleRequest { pattern: "202".into(), ..add_request })
+            .await
+            .expect_err("the ID is in use");
+        assert_eq!(other.kind(), FailureKind::Exists);
         assert_eq!(patterns(&rules, acme), ["201"]);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_tenant_sees_and_removes_its_own_rules_and_never_anothers() {
-        let (fake, acme) = founded();
+    async fn tenant_cannot_see_or_remove_another_tenants_rules() {
+        let (fake, acme) = two_tenant_cluster();
         let rules = Rules::new(fake.shared());
         let (_, mine) = rules.add(acme, request("area_code", "201")).await.expect("added");
         let (_, theirs) = rules.add(DEFAULT_TENANT_ID, request("area_code", "202")).await.expect("added");
-        let (_, all) = rules.add(DEFAULT_TENANT_ID, global("area_code", "203")).await.expect("added");
+        let (_, global_rule) = rules.add(DEFAULT_TENANT_ID, global("area_code", "203")).await.expect("added");
         assert_eq!(patterns(&rules, acme), ["201", "203"]);
         assert_eq!(patterns(&rules, DEFAULT_TENANT_ID), ["202", "203"]);
-        for act in [
+        for result in [
             rules.get(acme, &theirs.id.to_string()).await.map(|(_, rule)| rule),
             rules.remove(acme, &theirs.id.to_string()).await,
         ] {
-            assert_eq!(act.expect_err("not theirs").kind(), Kind::NotFound);
+            assert_eq!(result.expect_err("the rule belongs to another tenant").kind(), FailureKind::NotFound);
         }
-        assert!(matches!(rules.remove(acme, &all.id.to_string()).await, Err(Error::Global)));
-        assert!(matches!(rules.add(acme, global("area_code", "204")).await, Err(Error::Global)));
+        assert!(matches!(rules.remove(acme, &global_rule.id.to_string()).await, Err(Error::DefaultTenantRequired)));
+        assert!(matches!(rules.add(acme, global("area_code", "204")).await, Err(Error::DefaultTenantRequired)));
         assert_eq!(rules.remove(acme, &mine.id.to_string()).await.expect("removed"), mine);
-        assert_eq!(fake.barriers().last(), Some(&fake.known().catalog.revision));
-        assert_eq!(rules.remove(acme, &mine.id.to_string()).await.expect_err("gone").kind(), Kind::NotFound);
-        rules.remove(DEFAULT_TENANT_ID, &all.id.to_string()).await.expect("removed");
+        assert_eq!(fake.barriers().last(), Some(&fake.snapshot().catalog.revision));
+        assert_eq!(
+            rules.remove(acme, &mine.id.to_string()).await.expect_err("already removed").kind(),
+            FailureKind::NotFound
+        );
+        rules.remove(DEFAULT_TENANT_ID, &global_rule.id.to_string()).await.expect("removed");
         assert_eq!(patterns(&rules, acme), [""; 0]);
     }
 
     #[tokio::test]
-    async fn what_is_no_rule_is_refused_by_field() {
-        let (fake, acme) = founded();
+    async fn invalid_rule_is_rejected_with_field_name() {
+        let (fake, acme) = two_tenant_cluster();
         let rules = Rules::new(fake.into());
-        let long = "x".repeat(MAX_TEXT + 1);
-        for (field, asked) in [
+        let long = "x".repeat(MAX_TEXT_BYTES + 1);
+        for (field, add_request) in [
             ("type", request("area", "201")),
             ("pattern", request("area_code", "20")),
             ("pattern", request("regex", "(")),
@@ -306,23 +317,23 @@ mod tests {
             ("author", AddRuleRequest { author: long, ..request("area_code", "201") }),
             ("request_id", AddRuleRequest { request_id: "7".into(), ..request("area_code", "201") }),
         ] {
-            let error = rules.add(acme, asked).await.expect_err(field);
-            assert!(matches!(&error, Error::Invalid(why) if why.field == field), "{error}");
+            let error = rules.add(acme, add_request).await.expect_err(field);
+            assert!(matches!(&error, Error::Invalid(invalid) if invalid.field == field), "{error}");
         }
         assert!(rules.list(acme, "area").is_err());
-        assert_eq!(rules.get(acme, "x").await.expect_err("no id").kind(), Kind::Invalid);
+        assert_eq!(rules.get(acme, "x").await.expect_err("invalid ID").kind(), FailureKind::Invalid);
     }
 
     #[tokio::test]
-    async fn a_rule_that_is_not_confirmed_everywhere_names_the_request_that_confirms_it() {
-        let (fake, acme) = founded();
+    async fn unconfirmed_rule_returns_request_id_for_retry() {
+        let (fake, acme) = two_tenant_cluster();
         fake.lose_barriers();
         let rules = Rules::new(fake.shared());
-        let error = rules.add(acme, request("area_code", "201")).await.expect_err("no barrier");
-        assert_eq!(error.kind(), Kind::Unavailable);
-        let Error::NotAdded { request: id, .. } = error else { panic!("{error}") };
+        let error = rules.add(acme, request("area_code", "201")).await.expect_err("the barrier should fail");
+        assert_eq!(error.kind(), FailureKind::Unavailable);
+        let Error::NotAdded { request_id: id, .. } = error else { panic!("{error}") };
         assert_eq!(patterns(&rules, acme), ["201"]);
-        fake.find_barriers();
+        fake.restore_barriers();
         let again = AddRuleRequest { request_id: id.to_string(), ..request("area_code", "201") };
         rules.add(acme, again).await.expect("confirmed");
         assert_eq!(fake.barriers().len(), 1);

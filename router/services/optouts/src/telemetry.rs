@@ -1,23 +1,23 @@
-//! What is counted of opt-outs, exemptions and rules.
+//! Metrics for opt-outs, exemptions and rules.
 
 use metrics::{counter, gauge};
 
-/// What is done with suppressions, as metrics name it.
+/// The values of the `op` label of `dnc_suppressions_total`.
 const SUPPRESSION_OPS: [&str; 5] = ["add", "remove", "verify", "import", "erase"];
 
-/// An opt-out was added or removed, or was to be.
-pub fn suppression(op: &'static str, outcome: &'static str) {
+/// Counts one opt-out operation by its outcome.
+pub fn count_suppression(op: &'static str, outcome: &'static str) {
     counter!("dnc_suppressions_total", "op" => op, "outcome" => outcome).increment(1);
 }
 
-/// An exemption was granted or revoked, or was to be.
-pub fn exemptions(op: &'static str, done: bool, count: u64) {
-    let outcome = if done { "done" } else { "failed" };
+/// Counts attempted grants or revocations of exemptions.
+pub fn count_exemptions(op: &'static str, succeeded: bool, count: u64) {
+    let outcome = if succeeded { "done" } else { "failed" };
     counter!("dnc_exemptions_total", "op" => op, "outcome" => outcome).increment(count);
 }
 
-/// So many rules of a type are in force on this router.
-pub fn rules(kind: &'static str, count: u32) {
+/// Sets the number of rules of one type that are active on this router.
+pub fn set_rule_count(kind: &'static str, count: u32) {
     gauge!("dnc_rules", "type" => kind).set(count);
 }
 

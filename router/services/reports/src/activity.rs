@@ -9,13 +9,13 @@ use jiff::ToSpan;
 use super::{Error, Period, ReportScope, Reports};
 
 /// The days before today that are included.
-const DAYS: i32 = 14;
+const HISTORY_DAYS: i32 = 14;
 
 impl Reports {
     /// A tenant's recent activity.
     pub async fn activity(&self, tenant: TenantId) -> Result<v1::Activity, Error> {
         let (scope, deadline, today) = (ReportScope::Tenant(tenant), self.deadline(), today());
-        let period = Period::parse(&today.saturating_sub(DAYS.days()).to_string(), &today.to_string())?;
+        let period = Period::parse(&today.saturating_sub(HISTORY_DAYS.days()).to_string(), &today.to_string())?;
         let days = self.counts(scope, period, deadline).await?;
         let hours = days.iter().flat_map(|(day, counts)| {
             (0..24).map(move |hour| v1::HourCounts {
@@ -28,7 +28,7 @@ impl Reports {
         });
         Ok(v1::Activity {
             hours: hours.filter(|hour| [hour.clear, hour.listed, hour.unknown, hour.opt_outs] != [0; 4]).collect(),
-            active_opt_outs: self.live(scope, deadline).await?,
+            active_opt_outs: self.active_opt_outs(scope, deadline).await?,
         })
     }
 }

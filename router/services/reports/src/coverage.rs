@@ -6,57 +6,61 @@ use std::sync::LazyLock;
 use dnc_core::area::Area;
 use dnc_core::catalog::Catalog;
 use dnc_core::ids::TenantId;
-use dnc_core::place::Place;
+use dnc_core::place::Jurisdiction;
 use dnc_core::registry::{Coverage, Registry, RegistryKind, Source};
-use dnc_core::view::{Presence, Reach};
+use dnc_core::view::{ListAvailability, RegistryCoverage};
 use dnc_proto::v1;
 use jiff::Span;
 use jiff::civil::Date;
 
 use super::ReportScope;
-use super::lists::told;
+use super::lists::visible_registries;
 
 /// The state or province of each area code that lies in exactly one.
-static REGIONS: LazyLock<BTreeMap<Area, Place>> = LazyLock::new(|| {
+static REGIONS: LazyLock<BTreeMap<Area, Jurisdiction>> = LazyLock::new(|| {
     let codes = ('A'..='Z').flat_map(|first| ('A'..='Z').map(move |second| format!("{first}{second}")));
-    let states = codes.filter_map(|code| Place::state(&code));
+    let states = codes.filter_map(|code| Jurisdiction::state(&code));
     states.flat_map(|state| state.areas().map(move |area| (area, state))).collect()
 });
 
-/// The lists that a tenant's checks use.
+/// Returns the age and coverage of each list that a tenant's checks use.
 pub fn coverage(catalog: &Catalog, tenant: TenantId, today: Date) -> v1::TenantCoverage {
     let terms = catalog.tenants.get(&tenant).map(|tenant| &tenant.terms);
-    let lists = told(catalog, ReportScope::Tenant(tenant))
-        .filter(|registry| !registry.kind.is_live() && !registry.retired)
+    let lists = visible_registries(catalog, ReportScope::Tenant(tenant))
+        .filter(|registry| !registry.kind.is_internal() && !registry.retired)
         .map(|registry| {
-            let is_subscribed = |area| registry.owner.is_some() || terms.is_some_and(|it| it.holds(registry.id, area));
-            list(registry, is_subscribed, today)
+            let is_subscribed =
+                |area| registry.owner.is_some() || terms.is_some_and(|it| it.is_subscribed(registry.id, area));
+            list_coverage(registry, is_subscribed, today)
         });
     v1::TenantCoverage { lists: lists.collect() }
 }
 
-fn list(registry: &Registry, is_subscribed: impl Fn(Area) -> bool, today: Date) -> v1::ListCoverage {
-    let (reach, content) = (Reach::of(registry), registry.active_version().map(|(_, content)| content));
+fn list_coverage(registry: &Registry, is_subscribed: impl Fn(Area) -> bool, today: Date) -> v1::ListCoverage {
+    let (registry_coverage, content) =
+        (RegistryCoverage::from_registry(registry), registry.active_version().map(|(_, content)| content));
     let max_age = i64::from(registry.settings.max_age_days);
-    let days_left = |source: &Source| registry.kind.ages().then(|| max_age - source.age_days(today));
+    let days_left = |source: &Source| registry.kind.can_expire().then(|| max_age - source.age_days(today));
     let covers_everywhere = content.is_some_and(|content| matches!(content.coverage, Coverage::Everywhere(_)));
-    let mut regions: BTreeMap<Option<Place>, v1::RegionCoverage> = BTreeMap::new();
+    let mut regions: BTreeMap<Option<Jurisdiction>, v1::RegionCoverage> = BTreeMap::new();
     let mut sources = Vec::new();
     for area in (0..Area::END).filter_map(|code| Area::try_from(code).ok()) {
-        let is_covered = reach.covers(area) && is_subscribed(area);
+        let is_covered = registry_coverage.covers(area) && is_subscribed(area);
         let source = content.filter(|_| is_covered).and_then(|content| content.coverage.source(area));
         // Checks do not use a list that is dated in the future.
         let source = source.filter(|source| source.list_date <= today);
         // Without a federal subscription a number is UNKNOWN. Without any other, the list does not apply.
         let applies = registry.kind == RegistryKind::Federal || is_subscribed(area);
-        let is_missing = source.is_none() && applies && (reach.owes(area) || reach.shares(area));
+        let is_missing = source.is_none()
+            && applies
+            && (registry_coverage.must_cover(area) || registry_coverage.must_cover_jointly(area));
         sources.extend(source);
         if (source.is_none() && !is_missing) || (covers_everywhere && !registry.kind.is_official()) {
             continue;
         }
-        let place = REGIONS.get(&area).copied();
-        let region = regions.entry(place).or_insert_with(|| v1::RegionCoverage {
-            region: place.map(|place| place.to_string()).unwrap_or_default(),
+        let jurisdiction = REGIONS.get(&area).copied();
+        let region = regions.entry(jurisdiction).or_insert_with(|| v1::RegionCoverage {
+            region: jurisdiction.map(|jurisdiction| jurisdiction.to_string()).unwrap_or_default(),
             ..Default::default()
         });
         match source.map(days_left) {
@@ -67,8 +71,8 @@ fn list(registry: &Registry, is_subscribed: impl Fn(Area) -> bool, today: Date) 
     }
     let oldest = sources.into_iter().min_by_key(|source| source.list_date);
     let days_left = oldest.and_then(days_left);
-    let state = match (reach.presence, oldest, days_left) {
-        (Presence::Disabled, ..) => "disabled",
+    let state = match (registry_coverage.availability, oldest, days_left) {
+        (ListAvailability::Disabled, ..) => "disabled",
         (_, None, _) => "missing",
         (.., Some(..0)) => "expired",
         _ => "current",

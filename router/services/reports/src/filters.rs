@@ -1,39 +1,39 @@
-//! The bloom filters as the nodes tell of them, and the warming of what checks read.
+//! The nodes' Bloom filter statistics, and cache warming.
 
 use std::time::Duration;
 
 use dnc_cluster::NodeReplicas;
-use dnc_core::failure::Invalid;
+use dnc_core::failure::InvalidField;
 use dnc_proto::{internal as wire, v1};
 use tokio::time::Instant;
 
-use super::lists::count;
-use super::{Reports, share};
+use super::lists::saturating_u32;
+use super::{Reports, ratio};
 
-/// Time for the nodes to read what they hold.
-pub const WARM: Duration = Duration::from_secs(60);
+/// The time limit for the nodes to warm their caches.
+pub const WARM_TIMEOUT: Duration = Duration::from_secs(60);
 
 // === impl Reports ===
 
 impl Reports {
-    /// The bloom filters, by node and shard.
+    /// Returns the Bloom filter statistics, by node and shard.
     pub async fn filters(&self) -> v1::Filters {
         let nodes = self.cluster.replicas(self.deadline()).await;
-        v1::Filters { total: Some(total(&nodes)), nodes: nodes.into_iter().map(node).collect() }
+        v1::Filters { total: Some(total_filter_stats(&nodes)), nodes: nodes.into_iter().map(node_filters).collect() }
     }
 
-    /// Has the nodes read what checks read into memory; of these shards, or all if there are none.
-    pub async fn warm(&self, shards: Vec<u32>) -> Result<v1::WarmCacheReport, Invalid> {
-        let there = self.cluster.known().catalog.shard_map.shards();
-        if shards.iter().any(|shard| *shard >= there) {
-            return Err(Invalid::new("shards", format!("the cluster has {there} shards, numbered from 0")));
+    /// Makes the nodes load the data that checks use into memory. An empty `shards` selects all shards.
+    pub async fn warm(&self, shards: Vec<u32>) -> Result<v1::WarmCacheReport, InvalidField> {
+        let shard_count = self.cluster.snapshot().catalog.shard_map.shards();
+        if shards.iter().any(|shard| *shard >= shard_count) {
+            return Err(InvalidField::new("shards", format!("the cluster has {shard_count} shards, numbered from 0")));
         }
         let mut report = v1::WarmCacheReport::default();
-        for asked in self.cluster.warm(shards, Instant::now() + WARM).await {
-            let mut node = v1::NodeWarmed { node: asked.node, ..v1::NodeWarmed::default() };
-            match asked.result {
+        for reply in self.cluster.warm(shards, Instant::now() + WARM_TIMEOUT).await {
+            let mut node = v1::NodeWarmed { node: reply.node, ..v1::NodeWarmed::default() };
+            match reply.result {
                 Ok(shards) => {
-                    node.shards = count(shards.len());
+                    node.shards = saturating_u32(shards.len());
                     for shard in shards {
                         node.suppressions += shard.suppressions;
                         node.exemptions += shard.exemptions;
@@ -42,8 +42,8 @@ impl Reports {
                         node.bytes += shard.bytes;
                     }
                 }
-                Err(why) => {
-                    node.error = why;
+                Err(error) => {
+                    node.error = error;
                     report.failed_nodes += 1;
                 }
             }
@@ -56,31 +56,31 @@ impl Reports {
     }
 }
 
-/// What all filters did since the nodes started.
-pub fn total(nodes: &[NodeReplicas]) -> v1::FilterStats {
+/// Sums the hits and misses of all filters since the nodes started.
+pub fn total_filter_stats(nodes: &[NodeReplicas]) -> v1::FilterStats {
     let mut total = v1::FilterStats::default();
     for replica in nodes.iter().filter_map(|node| node.result.as_ref().ok()).flat_map(|response| &response.replicas) {
         total.misses += replica.filter_misses;
         total.hits += replica.filter_hits;
         total.false_hits += replica.filter_false_hits;
     }
-    total.hit_rate = share(total.hits, total.hits + total.misses);
-    total.false_positive_rate = share(total.false_hits, total.false_hits + total.misses);
+    total.hit_rate = ratio(total.hits, total.hits + total.misses);
+    total.false_positive_rate = ratio(total.false_hits, total.false_hits + total.misses);
     total
 }
 
-fn node(asked: NodeReplicas) -> v1::NodeFilters {
-    match asked.result {
+fn node_filters(reply: NodeReplicas) -> v1::NodeFilters {
+    match reply.result {
         Ok(response) => v1::NodeFilters {
-            node: asked.node,
+            node: reply.node,
             error: String::new(),
-            shards: response.replicas.iter().map(shard).collect(),
+            shards: response.replicas.iter().map(shard_filter).collect(),
         },
-        Err(error) => v1::NodeFilters { node: asked.node, error, shards: Vec::new() },
+        Err(error) => v1::NodeFilters { node: reply.node, error, shards: Vec::new() },
     }
 }
 
-fn shard(replica: &wire::Replica) -> v1::ShardFilter {
+fn shard_filter(replica: &wire::Replica) -> v1::ShardFilter {
     v1::ShardFilter {
         shard: replica.shard,
         numbers: replica.filter_numbers,

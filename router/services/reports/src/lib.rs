@@ -1,8 +1,9 @@
-//! Reports: what was checked in a period, what is held now, and how the nodes hold it.
+//! Reports on check counts, list sizes and the nodes' Bloom filters.
 //!
-//! Routers count ([`CheckCounters`]) and the shards keep the sums by day and tenant, so a report is the same on all routers and
-//! survives them. [`compliance`] is the period, [`stats`] is now, [`filters`] is for operators. A tenant is told of its own
-//! checks and of the lists that it holds; only the default tenant may ask for all.
+//! Routers count checks ([`CheckCounters`]) and the shards store the totals by day and tenant, so a report is the same
+//! on all routers and survives their restarts. [`compliance`] covers a period, [`stats`] the current state, and
+//! [`filters`] is for operators. A tenant sees its own checks and the lists that it subscribes to. Only the default
+//! tenant may request data for all tenants.
 
 mod activity;
 mod api;
@@ -19,12 +20,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use dnc_cluster::counting::{CheckCounters, shard_of};
-use dnc_cluster::{QueryError, SharedCluster, can_answer};
+use dnc_cluster::{QueryError, SharedCluster, can_serve};
 use dnc_core::catalog::Catalog;
 use dnc_core::counts::Counts;
-use dnc_core::failure::{Failure, Invalid, Kind};
+use dnc_core::failure::{Failure, FailureKind, InvalidField};
 use dnc_core::ids::{ShardId, TenantId};
-use dnc_core::query::{ShardAnswer, ShardQuery};
+use dnc_core::query::{QueryResponse, ShardQuery};
 use dnc_core::tenant::DEFAULT_TENANT_ID;
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use futures::{StreamExt, TryStreamExt};
@@ -33,76 +34,75 @@ use tokio::time::Instant;
 
 pub use self::api::ReportsApi;
 pub use self::coverage::coverage;
-pub use self::filters::WARM;
+pub use self::filters::WARM_TIMEOUT;
 pub use self::period::Period;
 
-/// Shards that are asked at a time.
-const SHARDS_AT_ONCE: usize = 16;
+const MAX_CONCURRENT_QUERIES: usize = 16;
 
-/// Makes reports.
+/// Builds reports from the shards' counters and the catalog.
 #[derive(Clone)]
 pub struct Reports {
     cluster: SharedCluster,
-    counting: CheckCounters,
-    /// Time for one report.
-    limit: Duration,
+    counters: CheckCounters,
+    /// The time limit for one report.
+    timeout: Duration,
 }
 
-/// Of whom a report tells.
+/// The tenants that a report covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReportScope {
     /// One tenant.
     Tenant(TenantId),
-    /// All of them together.
+    /// All tenants combined.
     All,
 }
 
-/// Why there is no report.
+/// An error while building a report.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A date or another field is wrong.
+    /// A date or another field is invalid.
     #[error(transparent)]
-    Invalid(#[from] Invalid),
-    /// All tenants, asked for by one that may not.
+    Invalid(#[from] InvalidField),
+    /// A tenant other than the default one requested data for all tenants.
     #[error("only the default tenant can request data for all tenants")]
-    NotTheirs,
-    /// The cluster is not known yet.
+    DefaultTenantRequired,
+    /// The router has no catalog yet.
     #[error("this router has no cluster metadata yet")]
     NotReady,
-    /// A shard did not answer. A sum without it would be wrong, so there is none.
+    /// A shard did not respond, and a total without it would be wrong.
     #[error("the report is incomplete: {0}")]
     Incomplete(#[from] QueryError),
-    /// A shard answered what it was not asked.
+    /// A shard's response does not match the type of the query.
     #[error("shard {0} returned an unexpected response")]
-    Unexpected(ShardId),
+    UnexpectedResponse(ShardId),
 }
 
 // === impl Failure for Error ===
 
 impl Failure for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FailureKind {
         match self {
-            Error::Invalid(_) => Kind::Invalid,
-            Error::NotTheirs => Kind::Precondition,
-            Error::NotReady | Error::Incomplete(_) => Kind::Unavailable,
-            Error::Unexpected(_) => Kind::Internal,
+            Error::Invalid(_) => FailureKind::Invalid,
+            Error::DefaultTenantRequired => FailureKind::Precondition,
+            Error::NotReady | Error::Incomplete(_) => FailureKind::Unavailable,
+            Error::UnexpectedResponse(_) => FailureKind::Internal,
         }
     }
 
-    fn invalid(&self) -> Option<&Invalid> {
-        if let Error::Invalid(why) = self { Some(why) } else { None }
+    fn invalid_field(&self) -> Option<&InvalidField> {
+        if let Error::Invalid(error) = self { Some(error) } else { None }
     }
 }
 
 // === impl ReportScope ===
 
 impl ReportScope {
-    /// Of whom a caller asks to be told.
-    pub fn asked(tenant: TenantId, all: bool) -> Result<ReportScope, Error> {
-        match all {
+    /// Returns the scope of a tenant's request. Only the default tenant may set `all_tenants`.
+    pub fn for_request(tenant: TenantId, all_tenants: bool) -> Result<ReportScope, Error> {
+        match all_tenants {
             false => Ok(ReportScope::Tenant(tenant)),
             true if tenant == DEFAULT_TENANT_ID => Ok(ReportScope::All),
-            true => Err(Error::NotTheirs),
+            true => Err(Error::DefaultTenantRequired),
         }
     }
 
@@ -113,7 +113,7 @@ impl ReportScope {
         }
     }
 
-    /// The name in a report.
+    /// The value of a report's `tenant` field.
     fn name(self, catalog: &Catalog) -> String {
         match self {
             ReportScope::All => "all".into(),
@@ -125,95 +125,97 @@ impl ReportScope {
 // === impl Reports ===
 
 impl Reports {
-    /// Reports on this cluster. What `counting` has not written yet is written before a sum is made.
-    pub fn new(cluster: SharedCluster, counting: CheckCounters, limit: Duration) -> Self {
-        Self { cluster, counting, limit }
+    /// Creates the service. Pending counts in `counters` are flushed before each report.
+    pub fn new(cluster: SharedCluster, counters: CheckCounters, timeout: Duration) -> Self {
+        Self { cluster, counters, timeout }
     }
 
-    /// What was counted in a period, by day.
+    /// Returns the check counts of a period, by day.
     pub async fn counts(
         &self,
-        whose: ReportScope,
+        scope: ReportScope,
         period: Period,
         deadline: Instant,
     ) -> Result<BTreeMap<Date, Counts>, Error> {
-        let known = self.cluster.known();
-        if !can_answer(&known.catalog) {
+        let snapshot = self.cluster.snapshot();
+        if !can_serve(&snapshot.catalog) {
             return Err(Error::NotReady);
         }
-        // So that callers find what they asked this router a moment ago. What cannot be written now is in a later report.
-        self.counting.write(&self.cluster, Instant::now() + (self.limit / 2)).await;
-        let shards = known.catalog.shard_map.shards();
-        let mut asked: Vec<ShardId> = period.days().map(|day| shard_of(day, shards)).collect();
-        asked.sort_unstable();
-        asked.dedup();
-        let query = ShardQuery::Counts { tenant: whose.tenant(), first: period.first(), last: period.last() };
+        // Flush first, so that clients see the checks that they just sent to this router. Counts that cannot be written
+        // now appear in a later report.
+        self.counters.flush(&self.cluster, Instant::now() + (self.timeout / 2)).await;
+        let shards = snapshot.catalog.shard_map.shards();
+        let mut targets: Vec<ShardId> = period.days().map(|day| shard_of(day, shards)).collect();
+        targets.sort_unstable();
+        targets.dedup();
+        let query = ShardQuery::Counts { tenant: scope.tenant(), first: period.first(), last: period.last() };
         let mut days: BTreeMap<Date, Counts> = BTreeMap::new();
-        let mut answers = self.ask(asked, &query, deadline);
-        while let Some((shard, answer)) = answers.try_next().await? {
-            let ShardAnswer::Counts(counted) = answer else {
-                return Err(Error::Unexpected(shard));
+        let mut responses = self.query_shards(targets, &query, deadline);
+        while let Some((shard, response)) = responses.try_next().await? {
+            let QueryResponse::Counts(rows) = response else {
+                return Err(Error::UnexpectedResponse(shard));
             };
-            // A day's record is in one shard; another one has no say in it.
-            for (_, day, counts) in counted.iter().filter(|(_, day, _)| shard_of(*day, shards) == shard) {
+            // Each day's counts belong to one shard. Ignore any that another shard returns.
+            for (_, day, counts) in rows.iter().filter(|(_, day, _)| shard_of(*day, shards) == shard) {
                 days.entry(*day).or_default().add(counts);
             }
         }
         Ok(days)
     }
 
-    /// Live suppressions.
-    async fn live(&self, whose: ReportScope, deadline: Instant) -> Result<u64, Error> {
-        let shards = (0..self.cluster.known().catalog.shard_map.shards()).map(ShardId).collect();
-        let counts = |tenant| whose == ReportScope::All || whose == ReportScope::Tenant(tenant);
-        let mut live = 0;
-        let mut answers = self.ask(shards, &ShardQuery::Live, deadline);
-        while let Some((shard, answer)) = answers.try_next().await? {
-            let ShardAnswer::Live(registries) = answer else {
-                return Err(Error::Unexpected(shard));
+    /// Counts the active opt-outs across all shards.
+    async fn active_opt_outs(&self, scope: ReportScope, deadline: Instant) -> Result<u64, Error> {
+        let shards = (0..self.cluster.snapshot().catalog.shard_map.shards()).map(ShardId).collect();
+        let in_scope = |tenant| scope == ReportScope::All || scope == ReportScope::Tenant(tenant);
+        let mut total = 0;
+        let mut responses = self.query_shards(shards, &ShardQuery::Live, deadline);
+        while let Some((shard, response)) = responses.try_next().await? {
+            let QueryResponse::Live(registries) = response else {
+                return Err(Error::UnexpectedResponse(shard));
             };
-            live += registries.iter().filter(|(_, tenant, _)| counts(*tenant)).map(|(_, _, count)| count).sum::<u64>();
+            total +=
+                registries.iter().filter(|(_, tenant, _)| in_scope(*tenant)).map(|(_, _, count)| count).sum::<u64>();
         }
-        Ok(live)
+        Ok(total)
     }
 
-    fn ask<'a>(
+    fn query_shards<'a>(
         &'a self,
         shards: Vec<ShardId>,
         query: &'a ShardQuery,
         deadline: Instant,
-    ) -> impl futures::Stream<Item = Result<(ShardId, ShardAnswer), Error>> + Send + Unpin + 'a {
-        let ask = move |shard| async move {
-            self.cluster.query(shard, query, deadline).await.map(|answer| (shard, answer)).map_err(Error::from)
+    ) -> impl futures::Stream<Item = Result<(ShardId, QueryResponse), Error>> + Send + Unpin + 'a {
+        let send = move |shard| async move {
+            self.cluster.query(shard, query, deadline).await.map(|response| (shard, response)).map_err(Error::from)
         };
-        Box::pin(futures::stream::iter(shards).map(ask).buffer_unordered(SHARDS_AT_ONCE))
+        Box::pin(futures::stream::iter(shards).map(send).buffer_unordered(MAX_CONCURRENT_QUERIES))
     }
 
     /// The deadline of a report that starts now.
     pub fn deadline(&self) -> Instant {
-        Instant::now() + self.limit
+        Instant::now() + self.timeout
     }
 }
 
-/// A part of a whole, if there is a whole.
-fn share(part: u64, whole: u64) -> Option<f64> {
+/// Returns `part / whole`, or `None` if `whole` is 0.
+fn ratio(part: u64, whole: u64) -> Option<f64> {
     // Counts are far below 2^53, so the conversions are exact.
     (whole > 0).then(|| part as f64 / whole as f64)
 }
 
 /// Mean time of a request in milliseconds.
 fn mean_ms(counts: &Counts) -> Option<f64> {
-    share(counts.micros, counts.requests).map(|micros| micros / 1_000.0)
+    ratio(counts.micros, counts.requests).map(|micros| micros / 1_000.0)
 }
 
 impl Diagnose for Error {
     fn reason(&self) -> Reason {
         match self {
-            Self::Invalid(why) => why.reason(),
-            Self::NotTheirs => reason!("default_tenant_required"),
+            Self::Invalid(error) => error.reason(),
+            Self::DefaultTenantRequired => reason!("default_tenant_required"),
             Self::NotReady => reason!("not_ready"),
             Self::Incomplete(..) => reason!("shard_unavailable"),
-            Self::Unexpected(..) => reason!("internal"),
+            Self::UnexpectedResponse(..) => reason!("internal"),
         }
     }
 }

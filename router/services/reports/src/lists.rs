@@ -1,23 +1,23 @@
-//! Lists and their syncs, as a tenant may know of them.
+//! The ages and sync history of the lists that are visible to a tenant.
 
-use dnc_clock::time;
+use dnc_clock::format_rfc3339;
 use dnc_core::catalog::Catalog;
 use dnc_core::registry::{Coverage, Registry, SyncRecord};
-use dnc_core::tenant::{AreaSet, Holds};
+use dnc_core::tenant::{AreaSet, Subscriptions};
 use dnc_proto::v1;
 use jiff::civil::Date;
 
 use super::{Period, ReportScope};
 
-/// The registries that somebody is told of: for a tenant its own, and those that it holds for some area.
-pub fn told<'a>(catalog: &'a Catalog, whose: ReportScope) -> impl Iterator<Item = &'a Registry> + 'a {
-    let tenant = whose.tenant().and_then(|id| catalog.tenants.get(&id));
-    catalog.registries.values().filter(move |registry| match (whose, registry.owner) {
+/// Returns the registries in a scope. A tenant sees its own, and those that it subscribes to for at least one area.
+pub fn visible_registries<'a>(catalog: &'a Catalog, scope: ReportScope) -> impl Iterator<Item = &'a Registry> + 'a {
+    let tenant = scope.tenant().and_then(|id| catalog.tenants.get(&id));
+    catalog.registries.values().filter(move |registry| match (scope, registry.owner) {
         (ReportScope::All, _) => true,
         (ReportScope::Tenant(id), Some(owner)) => id == owner,
-        (ReportScope::Tenant(_), None) => tenant.is_some_and(|tenant| match &tenant.terms.holds {
-            Holds::Everything => true,
-            Holds::These(held) => held.get(&registry.id).is_some_and(|areas| match areas {
+        (ReportScope::Tenant(_), None) => tenant.is_some_and(|tenant| match &tenant.terms.subscriptions {
+            Subscriptions::Everything => true,
+            Subscriptions::These(subscribed) => subscribed.get(&registry.id).is_some_and(|areas| match areas {
                 AreaSet::All => true,
                 AreaSet::These(areas) => !areas.is_empty(),
             }),
@@ -25,9 +25,9 @@ pub fn told<'a>(catalog: &'a Catalog, whose: ReportScope) -> impl Iterator<Item 
     })
 }
 
-/// How old a bulk registry's lists are.
-pub fn age(registry: &Registry, today: Date) -> v1::ListAge {
-    let max = i64::from(registry.settings.max_age_days);
+/// Returns the age of the lists in a registry's active version.
+pub fn list_age(registry: &Registry, today: Date) -> v1::ListAge {
+    let max_age_days = i64::from(registry.settings.max_age_days);
     let mut age = v1::ListAge {
         registry: registry.name.clone(),
         r#type: registry.kind.as_str().into(),
@@ -44,7 +44,7 @@ pub fn age(registry: &Registry, today: Date) -> v1::ListAge {
             vec![source]
         }
         Coverage::Areas(areas) => {
-            age.areas = count(areas.len());
+            age.areas = saturating_u32(areas.len());
             areas.values().collect()
         }
     };
@@ -53,28 +53,28 @@ pub fn age(registry: &Registry, today: Date) -> v1::ListAge {
     age.newest_list_date = dates().max().map(|date| date.to_string());
     age.age_days = sources.iter().map(|source| source.age_days(today)).max();
     if !age.covers_everywhere {
-        age.stale_areas = count(sources.iter().filter(|source| source.age_days(today) > max).count());
+        age.stale_areas = saturating_u32(sources.iter().filter(|source| source.age_days(today) > max_age_days).count());
     }
     age
 }
 
-/// What came of the syncs and loads that began in a period, oldest first.
-pub fn syncs(catalog: &Catalog, whose: ReportScope, period: Period) -> Vec<v1::SyncShown> {
-    let mut records: Vec<(&Registry, &SyncRecord)> = told(catalog, whose)
+/// Returns the results of the syncs and imports that started in a period, oldest first.
+pub fn sync_history(catalog: &Catalog, scope: ReportScope, period: Period) -> Vec<v1::SyncShown> {
+    let mut records: Vec<(&Registry, &SyncRecord)> = visible_registries(catalog, scope)
         .flat_map(|registry| registry.sync.history.iter().map(move |record| (registry, record)))
         .filter(|(_, record)| period.contains_ms(record.started_ms))
         .collect();
     records.sort_by_key(|(registry, record)| (record.started_ms, registry.id));
-    records.into_iter().map(|(registry, record)| sync(registry, record)).collect()
+    records.into_iter().map(|(registry, record)| sync_to_proto(registry, record)).collect()
 }
 
-/// One of them.
-pub fn sync(registry: &Registry, record: &SyncRecord) -> v1::SyncShown {
+/// Converts the result of a sync or import to its API form.
+pub fn sync_to_proto(registry: &Registry, record: &SyncRecord) -> v1::SyncShown {
     v1::SyncShown {
         registry: registry.name.clone(),
         trigger: record.trigger.as_str().into(),
-        started_at: time(record.started_ms),
-        completed_at: time(record.completed_ms),
+        started_at: format_rfc3339(record.started_ms),
+        completed_at: format_rfc3339(record.completed_ms),
         status: record.outcome.as_str().into(),
         added: record.added,
         removed: record.removed,
@@ -84,7 +84,7 @@ pub fn sync(registry: &Registry, record: &SyncRecord) -> v1::SyncShown {
     }
 }
 
-/// How many: registries have far fewer areas than this can hold.
-pub fn count(count: usize) -> u32 {
+/// Converts a count for an API message. Real counts, such as a registry's areas, are far below the limit.
+pub fn saturating_u32(count: usize) -> u32 {
     u32::try_from(count).unwrap_or(u32::MAX)
 }

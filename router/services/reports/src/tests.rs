@@ -1,16 +1,16 @@
-//! Reports against a cluster that answers on demand: every figure comes from what was counted and is held.
+//! Tests against a fake cluster that every figure of a report comes from the counters and the stored lists.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use dnc_clock::{now_ms, today};
-use dnc_cluster::testing::{Fake, SHARDS, Written};
-use dnc_cluster::{NodeReplicas, NodeWarmed};
+use dnc_cluster::testing::{FakeCluster, SHARDS, WriteMode};
+use dnc_cluster::{NodeReplicas, NodeWarmResult};
 use dnc_core::catalog::{Change, Decision, NewRegistry};
 use dnc_core::counts::Counts;
 use dnc_core::ids::{RegistryId, TenantId};
 use dnc_core::registry::{Claim, Content, Coverage, LoadReport, Outcome, RegistryKind, Source, SyncRecord, Trigger};
-use dnc_core::tenant::{AreaSet, Holds, Requires, Terms};
+use dnc_core::tenant::{AreaSet, ListTerms, RequiredCoverage, Subscriptions};
 use dnc_proto::internal::{Replica, ReplicasResponse, Warmed};
 use jiff::civil::{Date, date};
 
@@ -18,11 +18,11 @@ use super::*;
 
 const DEFAULT: ReportScope = ReportScope::Tenant(DEFAULT_TENANT_ID);
 
-fn reports(fake: &Fake) -> Reports {
+fn reports(fake: &FakeCluster) -> Reports {
     Reports::new(fake.shared(), CheckCounters::default(), Duration::from_secs(1))
 }
 
-fn counted() -> Counts {
+fn sample_counts() -> Counts {
     Counts {
         gate: BTreeMap::new(),
         hours: BTreeMap::new(),
@@ -41,10 +41,10 @@ fn counted() -> Counts {
 }
 
 /// Loads a list of this registry, with this date, and makes it active.
-fn load(fake: &Fake, registry: RegistryId, list_date: Date, numbers: u64) {
-    let begun = fake.change(Change::BeginVersion { registry, load: numbers.into(), now_ms: 0 });
-    let Decision::Version { id: version, parent: from, .. } = begun else {
-        panic!("not begun: {begun:?}");
+fn load_list(fake: &FakeCluster, registry: RegistryId, list_date: Date, numbers: u64) {
+    let started = fake.change(Change::BeginVersion { registry, load: numbers.into(), now_ms: 0 });
+    let Decision::Version { id: version, parent: from, .. } = started else {
+        panic!("the version was not started: {started:?}");
     };
     let source = Source { list_date, file: "x.txt".into(), sha256: [0; 32], numbers, changed: None };
     let content = Content {
@@ -61,7 +61,7 @@ fn load(fake: &Fake, registry: RegistryId, list_date: Date, numbers: u64) {
     assert!(matches!(active, Decision::Done { .. }), "{active:?}");
 }
 
-fn synced(fake: &Fake, registry: RegistryId, sync: u128, started_ms: u64) {
+fn record_sync(fake: &FakeCluster, registry: RegistryId, sync: u128, started_ms: u64) {
     let record = SyncRecord {
         sync,
         trigger: Trigger::Schedule,
@@ -77,27 +77,27 @@ fn synced(fake: &Fake, registry: RegistryId, sync: u128, started_ms: u64) {
     fake.change(Change::EndSync { registry, record, next_ms: Some(started_ms + 1_000) });
 }
 
-fn made(decision: &Decision) -> RegistryId {
+fn created_registry(decision: &Decision) -> RegistryId {
     match decision {
         Decision::Registry { id, .. } => *id,
-        other => panic!("not made: {other:?}"),
+        other => panic!("not created: {other:?}"),
     }
 }
 
-fn tenant(fake: &Fake, name: &str, holds: Holds) -> TenantId {
-    let terms = Terms { holds, requires: Requires::default() };
+fn create_tenant(fake: &FakeCluster, name: &str, subscriptions: Subscriptions) -> TenantId {
+    let terms = ListTerms { subscriptions, requires: RequiredCoverage::default() };
     match fake.change(Change::CreateTenant { name: name.into(), terms }) {
         Decision::Tenant { id, .. } => id,
-        other => panic!("not made: {other:?}"),
+        other => panic!("not created: {other:?}"),
     }
 }
 
 #[tokio::test]
-async fn a_period_sums_its_days_and_no_other() {
-    let fake = Fake::founded();
+async fn report_sums_only_the_days_of_its_period() {
+    let fake = FakeCluster::bootstrapped();
     let reports = reports(&fake);
-    reports.counting.add(DEFAULT_TENANT_ID, &counted());
-    reports.counting.add(TenantId(9), &counted());
+    reports.counters.add(DEFAULT_TENANT_ID, &sample_counts());
+    reports.counters.add(TenantId(9), &sample_counts());
     let day = today();
     let report = reports.compliance(DEFAULT, Period::day(day)).await.expect("a report");
     assert_eq!((report.total_checks, report.violations_found, report.clear, report.unknown), (10, 3, 5, 2));
@@ -107,7 +107,7 @@ async fn a_period_sums_its_days_and_no_other() {
     assert_eq!((report.avg_check_time_ms, report.requests), (Some(2.25), 4));
     assert_eq!((report.exempted, report.invalid_numbers), (1, 2));
     assert_eq!((report.tenant.as_str(), report.days.len()), ("default", 1));
-    let suppressions = report.suppressions.expect("counted");
+    let suppressions = report.suppressions.expect("opt-out counts");
     assert_eq!((suppressions.added, suppressions.removed, suppressions.live), (7, 6, 0));
 
     let before = day.yesterday().expect("a day");
@@ -119,49 +119,55 @@ async fn a_period_sums_its_days_and_no_other() {
 }
 
 #[tokio::test]
-async fn a_report_survives_the_router_that_counted() {
-    let fake = Fake::founded();
-    let counting = CheckCounters::default();
-    counting.add(DEFAULT_TENANT_ID, &counted());
-    assert!(counting.write(&fake.shared(), Instant::now() + Duration::from_secs(1)).await);
-    drop(counting);
+async fn flushed_counts_survive_their_router() {
+    let fake = FakeCluster::bootstrapped();
+    let counters = CheckCounters::default();
+    counters.add(DEFAULT_TENANT_ID, &sample_counts());
+    assert!(counters.flush(&fake.shared(), Instant::now() + Duration::from_secs(1)).await);
+    drop(counters);
     let report = reports(&fake).compliance(DEFAULT, Period::day(today())).await.expect("a report");
     assert_eq!(report.total_checks, 10);
 }
 
 #[tokio::test]
-async fn only_the_default_tenant_is_told_of_all() {
-    assert!(matches!(ReportScope::asked(TenantId(2), true), Err(Error::NotTheirs)));
-    assert_eq!(ReportScope::asked(TenantId(2), false).expect("its own"), ReportScope::Tenant(TenantId(2)));
-    assert_eq!(ReportScope::asked(DEFAULT_TENANT_ID, true).expect("may"), ReportScope::All);
+async fn only_default_tenant_can_request_all_tenants() {
+    assert!(matches!(ReportScope::for_request(TenantId(2), true), Err(Error::DefaultTenantRequired)));
+    assert_eq!(
+        ReportScope::for_request(TenantId(2), false).expect("a tenant may request its own data"),
+        ReportScope::Tenant(TenantId(2))
+    );
+    assert_eq!(
+        ReportScope::for_request(DEFAULT_TENANT_ID, true).expect("the default tenant may request all"),
+        ReportScope::All
+    );
 }
 
 #[tokio::test]
-async fn a_tenant_is_told_of_the_lists_that_it_holds_and_of_no_other() {
-    let fake = Fake::founded();
-    let federal = fake.known().catalog.registry_named("federal").expect("there").id;
-    let acme = tenant(&fake, "acme", Holds::These(BTreeMap::from([(federal, AreaSet::All)])));
-    let state = made(&fake.change(Change::CreateRegistry(NewRegistry::named("tx", RegistryKind::State))));
+async fn tenant_sees_only_its_own_and_subscribed_lists() {
+    let fake = FakeCluster::bootstrapped();
+    let federal = fake.snapshot().catalog.registry_named("federal").expect("the registry exists").id;
+    let acme = create_tenant(&fake, "acme", Subscriptions::These(BTreeMap::from([(federal, AreaSet::All)])));
+    let state = created_registry(&fake.change(Change::CreateRegistry(NewRegistry::named("tx", RegistryKind::State))));
     let own = NewRegistry { owner: Some(acme), ..NewRegistry::named("acme-sues", RegistryKind::Litigation) };
-    let own = made(&fake.change(Change::CreateRegistry(own)));
+    let own = created_registry(&fake.change(Change::CreateRegistry(own)));
     let now = now_ms();
     for (sync, registry) in [(1, federal), (2, state), (3, own)] {
-        load(&fake, registry, today(), 100 + u64::from(registry.0));
-        synced(&fake, registry, sync, now);
+        load_list(&fake, registry, today(), 100 + u64::from(registry.0));
+        record_sync(&fake, registry, sync, now);
     }
     let names = |report: &dnc_proto::v1::ComplianceReport| -> (Vec<String>, Vec<String>) {
         let ages = report.list_ages.iter().map(|age| age.registry.clone()).collect();
         (ages, report.sync_history.iter().map(|sync| sync.registry.clone()).collect())
     };
-    // Two tenants share a registry of suppressions.
-    fake.live(RegistryId(2), acme, 2);
-    fake.live(RegistryId(2), DEFAULT_TENANT_ID, 3);
+    // Two tenants share an opt-out registry.
+    fake.add_opt_out_count(RegistryId(2), acme, 2);
+    fake.add_opt_out_count(RegistryId(2), DEFAULT_TENANT_ID, 3);
     let reports = reports(&fake);
     let period = Period::day(today());
     let report = reports.compliance(ReportScope::Tenant(acme), period).await.expect("a report");
     let expected: Vec<String> = vec!["federal".into(), "acme-sues".into()];
     assert_eq!(names(&report), (expected.clone(), expected));
-    assert_eq!(report.suppressions.expect("counted").live, 2 * u64::from(SHARDS));
+    assert_eq!(report.suppressions.expect("opt-out counts").live, 2 * u64::from(SHARDS));
     let report = reports.compliance(DEFAULT, period).await.expect("a report");
     let expected: Vec<String> = vec!["federal".into(), "tx".into()];
     assert_eq!(names(&report), (expected.clone(), expected));
@@ -171,22 +177,22 @@ async fn a_tenant_is_told_of_the_lists_that_it_holds_and_of_no_other() {
 }
 
 #[tokio::test]
-async fn lists_tell_their_age_and_stats_what_they_hold() {
-    let fake = Fake::founded();
-    let federal = fake.known().catalog.registry_named("federal").expect("there").id;
+async fn reports_include_list_ages_and_sizes() {
+    let fake = FakeCluster::bootstrapped();
+    let federal = fake.snapshot().catalog.registry_named("federal").expect("the registry exists").id;
     let old = today().checked_sub(jiff::Span::new().days(40)).expect("a day");
-    load(&fake, federal, old, 1_234);
-    synced(&fake, federal, 1, now_ms());
+    load_list(&fake, federal, old, 1_234);
+    record_sync(&fake, federal, 1, now_ms());
     let claim = Claim { sync: 2, router: "r".into(), since_ms: now_ms(), until_ms: now_ms() + 60_000 };
     fake.change(Change::ClaimSync { registry: federal, claim });
-    fake.live(RegistryId(2), DEFAULT_TENANT_ID, 5);
+    fake.add_opt_out_count(RegistryId(2), DEFAULT_TENANT_ID, 5);
     let reports = reports(&fake);
     let report = reports.compliance(DEFAULT, Period::day(today())).await.expect("a report");
     let age = &report.list_ages[0];
     assert_eq!((age.age_days, age.max_age_days, age.areas, age.stale_areas), (Some(40), 31, 1, 1));
     assert_eq!(age.oldest_list_date, Some(old.to_string()));
-    assert_eq!(report.suppressions.expect("counted").live, 5 * u64::from(SHARDS));
-    reports.counting.add(DEFAULT_TENANT_ID, &counted());
+    assert_eq!(report.suppressions.expect("opt-out counts").live, 5 * u64::from(SHARDS));
+    reports.counters.add(DEFAULT_TENANT_ID, &sample_counts());
     let stats = reports.stats(DEFAULT).await.expect("stats");
     assert_eq!((stats.total_numbers, stats.numbers_by_type["federal"]), (1_234, 1_234));
     assert_eq!((stats.checks_today, stats.listed_today, stats.avg_check_time_ms), (10, 3, Some(2.25)));
@@ -197,22 +203,22 @@ async fn lists_tell_their_age_and_stats_what_they_hold() {
 }
 
 #[tokio::test]
-async fn a_sum_that_lacks_a_shard_is_an_error_and_not_a_smaller_sum() {
-    let reports = reports(&Fake::empty());
-    let failed = reports.compliance(DEFAULT, Period::day(today())).await.expect_err("nobody to ask");
-    assert_eq!(failed.kind(), Kind::Unavailable);
-    // What cannot be written now does not keep the rest from being told.
-    let fake = Fake::founded();
-    fake.answer_writes(Written::Fail);
+async fn unready_cluster_fails_report_but_failed_flush_does_not() {
+    let reports = reports(&FakeCluster::empty());
+    let error = reports.compliance(DEFAULT, Period::day(today())).await.expect_err("the cluster is not ready");
+    assert_eq!(error.kind(), FailureKind::Unavailable);
+    // A failed flush of pending counts does not fail the report.
+    let fake = FakeCluster::bootstrapped();
+    fake.set_write_mode(WriteMode::Fail);
     let reports = self::reports(&fake);
-    reports.counting.add(DEFAULT_TENANT_ID, &counted());
+    reports.counters.add(DEFAULT_TENANT_ID, &sample_counts());
     let report = reports.compliance(DEFAULT, Period::day(today())).await.expect("a report");
     assert_eq!(report.total_checks, 0);
 }
 
 #[tokio::test]
-async fn filters_are_told_by_node_and_shard_and_a_silent_node_is_named() {
-    let fake = Fake::founded();
+async fn filter_stats_list_each_shard_and_unresponsive_node() {
+    let fake = FakeCluster::bootstrapped();
     let replica = |shard| Replica {
         shard,
         filter_numbers: 10,
@@ -225,12 +231,12 @@ async fn filters_are_told_by_node_and_shard_and_a_silent_node_is_named() {
         ..Replica::default()
     };
     let response = ReplicasResponse { node: 1, replicas: vec![replica(0), replica(3)], ..Default::default() };
-    fake.stand(vec![
+    fake.set_replicas(vec![
         NodeReplicas { node: 1, round_trip: None, result: Ok(response) },
         NodeReplicas { node: 2, round_trip: None, result: Err("no answer in time".into()) },
     ]);
     let filters = reports(&fake).filters().await;
-    let total = filters.total.expect("summed");
+    let total = filters.total.expect("a total");
     assert_eq!((total.misses, total.hits, total.hit_rate), (12, 8, Some(0.4)));
     assert_eq!(total.false_positive_rate, Some(0.25));
     assert_eq!(filters.nodes[0].shards[1].shard, 3);
@@ -239,22 +245,22 @@ async fn filters_are_told_by_node_and_shard_and_a_silent_node_is_named() {
 }
 
 #[tokio::test]
-async fn warming_sums_what_nodes_read_and_refuses_shards_that_are_not_there() {
-    let fake = Fake::founded();
+async fn warming_sums_node_results_and_rejects_unknown_shards() {
+    let fake = FakeCluster::bootstrapped();
     let shard = |shard| Warmed { shard, suppressions: 2, bytes: 10, ..Warmed::default() };
-    fake.warms(vec![
-        NodeWarmed { node: 1, result: Ok(vec![shard(0), shard(1)]) },
-        NodeWarmed { node: 2, result: Err("no answer in time".into()) },
+    fake.set_warm_results(vec![
+        NodeWarmResult { node: 1, result: Ok(vec![shard(0), shard(1)]) },
+        NodeWarmResult { node: 2, result: Err("no answer in time".into()) },
     ]);
     let reports = reports(&fake);
-    let report = reports.warm(vec![0, 1]).await.expect("shards that there are");
+    let report = reports.warm(vec![0, 1]).await.expect("the shards exist");
     assert_eq!((report.suppressions, report.bytes, report.failed_nodes), (4, 20, 1));
     assert_eq!((report.nodes[0].shards, report.nodes[1].error.as_str()), (2, "no answer in time"));
     assert_eq!(reports.warm(vec![SHARDS]).await.expect_err("no such shard").field, "shards");
 }
 
 #[test]
-fn a_day_is_kept_by_one_shard_and_the_next_day_by_the_next() {
+fn consecutive_days_map_to_consecutive_shards() {
     assert_eq!(shard_of(date(1970, 1, 1), 16), ShardId(0));
     assert_eq!(shard_of(date(1970, 1, 18), 16), ShardId(1));
     assert_eq!(shard_of(date(2026, 11, 21), 4_096), ShardId(20_778 % 4_096));
@@ -262,12 +268,12 @@ fn a_day_is_kept_by_one_shard_and_the_next_day_by_the_next() {
 
 #[test]
 fn coverage_is_by_state_and_limited_to_the_tenants_subscription() {
-    let fake = Fake::founded();
-    let federal = fake.known().catalog.registry_named("federal").expect("there").id;
+    let fake = FakeCluster::bootstrapped();
+    let federal = fake.snapshot().catalog.registry_named("federal").expect("the registry exists").id;
     let areas = AreaSet::These(BTreeSet::from(["212".parse().expect("an area")]));
-    let acme = tenant(&fake, "acme", Holds::These(BTreeMap::from([(federal, areas)])));
-    load(&fake, federal, date(2026, 3, 1), 5);
-    let list = |tenant, today| coverage(&fake.known().catalog, tenant, today).lists.remove(0);
+    let acme = create_tenant(&fake, "acme", Subscriptions::These(BTreeMap::from([(federal, areas)])));
+    load_list(&fake, federal, date(2026, 3, 1), 5);
+    let list = |tenant, today| coverage(&fake.snapshot().catalog, tenant, today).lists.remove(0);
     let new_jersey = |list: &dnc_proto::v1::ListCoverage| {
         list.regions.iter().find(|it| it.region == "US-NJ").cloned().expect("New Jersey")
     };
@@ -288,11 +294,11 @@ fn coverage_is_by_state_and_limited_to_the_tenants_subscription() {
 }
 
 #[tokio::test]
-async fn activity_is_counted_by_hour_once_all_members_know_hours() {
-    for (fake, expected) in [(Fake::upgraded(), vec![[5, 3, 2, 7]]), (Fake::founded(), vec![])] {
+async fn activity_is_counted_by_hour_only_after_upgrade() {
+    for (fake, expected) in [(FakeCluster::upgraded(), vec![[5, 3, 2, 7]]), (FakeCluster::bootstrapped(), vec![])] {
         let reports = reports(&fake);
-        reports.counting.add(DEFAULT_TENANT_ID, &counted());
-        reports.counting.add(TenantId(9), &counted());
+        reports.counters.add(DEFAULT_TENANT_ID, &sample_counts());
+        reports.counters.add(TenantId(9), &sample_counts());
         let hours = reports.activity(DEFAULT_TENANT_ID).await.expect("activity").hours;
         assert_eq!(hours.iter().map(|it| [it.clear, it.listed, it.unknown, it.opt_outs]).collect::<Vec<_>>(), expected);
     }

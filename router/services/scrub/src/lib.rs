@@ -1,4 +1,5 @@
-//! The gRPC and REST API of lead file scrubs. `dnc_scrub` does the work, here and in the command line. Start at [`upload`].
+//! The gRPC and REST API for scrubbing lead files against the DNC lists. The work is done by `dnc_scrub`, which the CLI
+//! also uses. Start at [`upload`].
 
 mod grpc;
 mod rest;

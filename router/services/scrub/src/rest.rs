@@ -19,7 +19,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::ScrubApi;
-use crate::upload::{Finished, Upload};
+use crate::upload::{ScrubOutput, Upload};
 
 const CHUNK_BYTES: usize = 256 << 10;
 
@@ -120,10 +120,10 @@ pub async fn scrub(
     if dry_run {
         return Ok(Json(upload.preview().await.map_err(parameter_problem)?).into_response());
     }
-    let Finished { output, slot } = upload.scrub(|_| {}, Results::zip).await.map_err(parameter_problem)?;
-    let length = output.metadata().map_err(|why| Problem::of(&UploadError::Spool(why)))?.len();
+    let ScrubOutput { output, slot } = upload.scrub(|_| {}, Results::zip).await.map_err(parameter_problem)?;
+    let length = output.metadata().map_err(|error| Problem::from_failure(&UploadError::Spool(error)))?.len();
     let chunks = ReaderStream::with_capacity(tokio::fs::File::from_std(output), CHUNK_BYTES).inspect(move |_| {
-        let _held = &slot;
+        let _slot = &slot;
     });
     let headers = [
         (header::CONTENT_TYPE, "application/zip".to_owned()),

@@ -4,10 +4,10 @@ use std::fs::File;
 use std::io;
 use std::sync::Arc;
 
-use dnc_api::upload::{self, Spooled};
+use dnc_api::upload::{self, SpooledFile};
 use dnc_api::{Call, Result};
 use dnc_cluster::shares::Permit;
-use dnc_core::failure::{Failure, Invalid};
+use dnc_core::failure::{Failure, InvalidField};
 use dnc_pipeline::{CallDetails, RequestContext};
 use dnc_proto::v1;
 use dnc_scrub::{CheckError, Checker, Mode, Preview, Results, Scrub};
@@ -15,7 +15,7 @@ use futures::future::BoxFuture;
 use futures::{FutureExt, Stream};
 use prost::bytes::Bytes;
 
-/// A lead file that has arrived completely.
+/// A fully received lead file.
 pub struct Upload {
     router: Arc<dnc_api::Context>,
     scrub: Scrub,
@@ -24,8 +24,8 @@ pub struct Upload {
     slot: Permit,
 }
 
-/// Results, which occupy their scrub's slot until they are dropped.
-pub struct Finished<T> {
+/// The results of a scrub, which hold its concurrency slot until they are dropped.
+pub struct ScrubOutput<T> {
     pub output: T,
     pub slot: Permit,
 }
@@ -33,13 +33,13 @@ pub struct Finished<T> {
 struct PipelineChecker(RequestContext);
 
 impl Upload {
-    /// Validates the header, takes a slot, and stores the file.
+    /// Validates the header, acquires a concurrency slot, and spools the file to disk.
     pub async fn receive(
         call: &Call,
         header: v1::ScrubHeader,
         chunks: impl Stream<Item = Result<Bytes>> + Unpin,
     ) -> Result<Self> {
-        let mut scrub = settings(header, call.settings.max_upload_bytes)?;
+        let mut scrub = parse_header(header, call.settings.max_upload_bytes)?;
         let Scrub { id, checked_by, brand, campaign, call: options, with_hours, .. } = scrub.clone();
         let details = CallDetails {
             call_id: id,
@@ -55,14 +55,14 @@ impl Upload {
             (name, "") | ("", name) => name.into(),
             (name, key) => format!("{name} ({key})"),
         };
-        let Spooled { file, slot } = upload::spool(call, chunks).await?;
+        let SpooledFile { file, slot } = upload::spool(call, chunks).await?;
         Ok(Self { router: Arc::clone(&call.context), scrub, context, file, slot })
     }
 
-    /// How the file would be read.
+    /// Reports how the file would be parsed, without checking any number.
     pub async fn preview(self) -> Result<Preview> {
         let Self { scrub, file, slot, .. } = self;
-        blocking(move || {
+        run_blocking(move || {
             let _slot = slot;
             dnc_scrub::preview(&scrub, file)
         })
@@ -74,49 +74,50 @@ impl Upload {
         self,
         mut progress: impl FnMut(u64) + Send + 'static,
         pack: fn(Results, &std::path::Path) -> io::Result<T>,
-    ) -> Result<Finished<T>> {
+    ) -> Result<ScrubOutput<T>> {
         let Self { router, scrub, context, file, slot } = self;
         let (cancel, directory) = (router.stop.child_token(), router.settings.spool_dir.clone());
         let _cancel_on_drop = cancel.clone().drop_guard();
-        blocking(move || {
+        run_blocking(move || {
             let results = scrub.run(file, &directory, Arc::new(PipelineChecker(context)), &cancel, &mut progress)?;
             let rows = results.receipt.rows;
             tracing::info!(scrub_id = scrub.id, rows = rows.total, blocked = rows.blocked, "scrub finished");
-            Ok(Finished { output: pack(results, &directory)?, slot })
+            Ok(ScrubOutput { output: pack(results, &directory)?, slot })
         })
         .await
     }
 }
 
-async fn blocking<T: Send + 'static>(
+async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> std::result::Result<T, dnc_scrub::Error> + Send + 'static,
 ) -> Result<T> {
     let outcome = tokio::task::spawn_blocking(work).await;
     outcome
         .unwrap_or_else(|_| Err(io::Error::other("the scrub failed unexpectedly").into()))
-        .map_err(|why| dnc_api::Error::new(&why))
+        .map_err(|error| dnc_api::Error::new(&error))
 }
 
-fn settings(header: v1::ScrubHeader, max_bytes: u64) -> std::result::Result<Scrub, Invalid> {
+fn parse_header(header: v1::ScrubHeader, max_bytes: u64) -> std::result::Result<Scrub, InvalidField> {
     let v1::ScrubHeader { file_name, csv_column, checked_by, brand, campaign, verbatim, options, with_hours, .. } =
         header;
-    Invalid::limit("csv_column", &csv_column, 256)?;
+    InvalidField::check_len("csv_column", &csv_column, 256)?;
     let mode = match (header.blank_blocked, header.annotate) {
         (true, true) => {
             return Err(
-                Invalid::new("blank_blocked", "cannot be combined with annotate").with_code("conflicting_fields")
+                InvalidField::new("blank_blocked", "cannot be combined with annotate").with_code("conflicting_fields")
             );
         }
         (true, false) => Mode::BlankBlocked,
         (false, true) => Mode::Annotate,
         (false, false) => Mode::Split,
     };
-    let (file_name, reading) = upload::settings(file_name, header.default_country, max_bytes)?;
-    let reading = dnc_files::Options { csv_column: Some(csv_column).filter(|columns| !columns.is_empty()), ..reading };
+    let (file_name, read_options) = upload::name_and_options(file_name, header.default_country, max_bytes)?;
+    let read_options =
+        dnc_files::Options { csv_column: Some(csv_column).filter(|columns| !columns.is_empty()), ..read_options };
     Ok(Scrub {
         id: dnc_scrub::new_id(),
         file_name,
-        reading,
+        read_options,
         mode,
         verbatim,
         checked_by,
@@ -132,8 +133,8 @@ impl Checker for PipelineChecker {
         async move {
             match self.0.check_scrubbed(&numbers).await {
                 Ok(result) => Ok(dnc_pipeline::packed_response(&self.0, numbers.len(), &result)),
-                Err(why) => {
-                    Err(CheckError { kind: why.kind(), message: why.to_string(), retry_after: why.retry_after() })
+                Err(error) => {
+                    Err(CheckError { kind: error.kind(), message: error.to_string(), retry_after: error.retry_after() })
                 }
             }
         }

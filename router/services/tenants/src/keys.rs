@@ -1,17 +1,18 @@
-//! API keys: made, shown, replaced and revoked. The catalog holds their digests; the key itself is in the answer that makes it,
-//! and nowhere else.
+//! Creates, lists, rotates and revokes API keys. The catalog (the cluster metadata) stores only their digests: the
+//! secret appears only in the response that creates it.
 //!
-//! Whoever asks sees and makes keys of their own tenant, or all if theirs is one of the whole cluster, and none that can do more than
-//! they can. A revocation is acknowledged once it is in force everywhere (`decide`).
+//! A principal can see and create keys of its own tenant, or of all tenants if it is cluster-wide, and cannot create a
+//! key with more permissions than its own. A revocation is acknowledged once it is in effect on every router
+//! (`dnc_cluster::commit`).
 
 use std::sync::Arc;
 
 use dnc_clock::now_ms;
 use dnc_cluster::SharedCluster;
-use dnc_cluster::decide::{self, ChangeError};
-use dnc_core::access::{ApiKey, Denied, KeyId, KeyRecord, ParseKeyIdError, ParseRoleError, Principal, Role};
-use dnc_core::catalog::{Change, Refusal};
-use dnc_core::failure::{Failure, Invalid, Kind};
+use dnc_cluster::commit::{self, ChangeError};
+use dnc_core::access::{AccessDeniedError, ApiKey, KeyId, KeyRecord, ParseKeyIdError, ParseRoleError, Principal, Role};
+use dnc_core::catalog::{CatalogRejection, Change};
+use dnc_core::failure::{Failure, FailureKind, InvalidField};
 use dnc_core::ids::TenantId;
 use dnc_core::registry::check_name;
 use dnc_diagnostic::{Diagnose, Diagnostic, Reason, reason};
@@ -20,48 +21,48 @@ use dnc_meta_client::CatalogSnapshot;
 use dnc_proto::v1;
 use tracing::info;
 
-/// How long a key is good beside its successor, seconds: unless the request says otherwise, and at least.
-const OVERLAP: u64 = 24 * 3_600;
-const MIN_OVERLAP: u64 = 60;
-/// The most that can be said: a year beside the successor, a hundred years, and numbers a second.
-const MAX_OVERLAP: u64 = 366 * 24 * 3_600;
-const MAX_LIFE: u64 = 100 * MAX_OVERLAP;
-const MAX_RATE: u32 = 1_000_000_000;
+/// How long a rotated key stays valid alongside its successor, by default.
+const DEFAULT_OVERLAP_SECS: u64 = 24 * 3_600;
+const MIN_OVERLAP_SECS: u64 = 60;
+/// The upper limits of request fields: 1 year of overlap, a lifetime of 100 years, and the rate limit.
+const MAX_OVERLAP_SECS: u64 = 366 * 24 * 3_600;
+const MAX_LIFETIME_SECS: u64 = 100 * MAX_OVERLAP_SECS;
+const MAX_NUMBERS_PER_SEC: u32 = 1_000_000_000;
 
-/// Makes, shows and revokes keys.
+/// Manages a cluster's API keys.
 #[derive(Clone)]
 pub struct ApiKeys {
     cluster: SharedCluster,
 }
 
-/// A key that was just made, and the catalog that it is in.
-pub struct Created {
-    /// The catalog.
-    pub known: Arc<CatalogSnapshot>,
-    /// What the catalog knows of it.
+/// A newly created API key.
+pub struct IssuedKey {
+    /// A catalog snapshot that contains the key.
+    pub snapshot: Arc<CatalogSnapshot>,
+    /// The key's metadata, as stored in the catalog.
     pub record: Arc<KeyRecord>,
-    /// The key itself.
+    /// The secret.
     pub key: ApiKey,
     /// Warnings for the client.
     pub notes: Vec<Diagnostic>,
 }
 
-/// Why a key was not made, replaced or revoked.
+/// An error from creating, rotating or revoking a key.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A field is wrong.
+    /// A request field is invalid.
     #[error(transparent)]
-    Invalid(#[from] Invalid),
-    /// No such key, or none that they see.
+    Invalid(#[from] InvalidField),
+    /// The key does not exist, or is not visible to the principal.
     #[error("there is no API key with this ID")]
-    Unknown,
-    /// It would be worth more than theirs.
+    NotFound,
+    /// The new key would have more permissions than the principal.
     #[error("cannot create a key with more permissions than your own: {0}")]
-    Denied(#[from] Denied),
-    /// They would be left without one.
+    Denied(#[from] AccessDeniedError),
+    /// A key tried to revoke itself, which would lock its user out.
     #[error("a key cannot revoke itself; use another key to revoke it")]
-    Own,
-    /// It is not decided, or not everywhere.
+    SelfRevocation,
+    /// The change was not committed, or not confirmed by every shard.
     #[error(transparent)]
     Change(#[from] ChangeError),
 }
@@ -69,54 +70,57 @@ pub enum Error {
 // === impl Failure for Error ===
 
 impl Failure for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FailureKind {
         match self {
-            Error::Invalid(_) => Kind::Invalid,
-            Error::Unknown => Kind::NotFound,
-            Error::Denied(_) => Kind::Forbidden,
-            Error::Own => Kind::Precondition,
-            Error::Change(why) => why.kind(),
+            Error::Invalid(_) => FailureKind::Invalid,
+            Error::NotFound => FailureKind::NotFound,
+            Error::Denied(_) => FailureKind::Forbidden,
+            Error::SelfRevocation => FailureKind::Precondition,
+            Error::Change(error) => error.kind(),
         }
     }
 
-    fn invalid(&self) -> Option<&Invalid> {
-        if let Error::Invalid(why) = self { Some(why) } else { None }
+    fn invalid_field(&self) -> Option<&InvalidField> {
+        if let Error::Invalid(error) = self { Some(error) } else { None }
     }
 }
 
 // === impl ApiKeys ===
 
 impl ApiKeys {
-    /// The keys of this cluster.
+    /// Creates the key service for `cluster`.
     pub fn new(cluster: SharedCluster) -> Self {
         Self { cluster }
     }
 
-    /// The keys that they see, in the order in which they were made; and the catalog they are in.
-    pub fn list(&self, by: &Principal) -> (Arc<CatalogSnapshot>, Vec<Arc<KeyRecord>>) {
-        let known = self.cluster.known();
-        let mut keys: Vec<_> = known.catalog.keys.all.values().filter(|key| sees(by, key)).cloned().collect();
+    /// Returns the current catalog snapshot, and its keys that are visible to `principal`, oldest first.
+    pub fn list(&self, principal: &Principal) -> (Arc<CatalogSnapshot>, Vec<Arc<KeyRecord>>) {
+        let snapshot = self.cluster.snapshot();
+        let mut keys: Vec<_> =
+            snapshot.catalog.keys.all.values().filter(|key| can_see(principal, key)).cloned().collect();
         keys.sort_by_key(|key| key.created_ms);
-        (known, keys)
+        (snapshot, keys)
     }
 
-    /// Makes a key for this tenant, or for the whole cluster if the request says so.
+    /// Creates a key for `tenant`, or a cluster-wide key if `request.whole_cluster` is set.
     pub async fn create(
         &self,
-        by: &Principal,
+        principal: &Principal,
         tenant: TenantId,
         request: v1::CreateKeyRequest,
-    ) -> Result<Created, Error> {
-        check_name(&request.name).map_err(|why| Invalid::new("name", why.to_string()).with_code("invalid_name"))?;
-        let role: Role = request.role.parse().map_err(|why: ParseRoleError| Invalid::new("role", why.to_string()))?;
-        at_most("expires_in", request.expires_in, MAX_LIFE)?;
-        at_most("numbers_per_s", request.numbers_per_s.into(), MAX_RATE.into())?;
+    ) -> Result<IssuedKey, Error> {
+        check_name(&request.name)
+            .map_err(|error| InvalidField::new("name", error.to_string()).with_code("invalid_name"))?;
+        let role: Role =
+            request.role.parse().map_err(|error: ParseRoleError| InvalidField::new("role", error.to_string()))?;
+        check_max("expires_in", request.expires_in, MAX_LIFETIME_SECS)?;
+        check_max("numbers_per_s", request.numbers_per_s.into(), MAX_NUMBERS_PER_SEC.into())?;
         let tenant = (!request.whole_cluster).then_some(tenant);
-        by.check_grant(role, tenant)?;
+        principal.check_grant(role, tenant)?;
         let created_ms = now_ms();
-        let expires_ms = (request.expires_in > 0).then(|| after(created_ms, request.expires_in));
+        let expires_ms = (request.expires_in > 0).then(|| add_seconds(created_ms, request.expires_in));
         let numbers_per_s = (request.numbers_per_s > 0).then_some(request.numbers_per_s);
-        let made = self.make(|id, digest| KeyRecord {
+        let generated = self.generate_key(|id, digest| KeyRecord {
             id,
             name: request.name,
             tenant,
@@ -127,161 +131,191 @@ impl ApiKeys {
             revoked_ms: None,
             numbers_per_s,
         })?;
-        self.keep(made, Change::CreateKey).await
+        self.store(generated, Change::CreateKey).await
     }
 
-    /// Makes a successor of a key; the old one is good for a while longer.
-    pub async fn rotate(&self, by: &Principal, request: v1::RotateKeyRequest) -> Result<Created, Error> {
-        let old = self.find(by, &request.id).await?;
-        by.check_grant(old.role, old.tenant)?;
-        at_most("overlap", request.overlap, MAX_OVERLAP)?;
-        at_most("expires_in", request.expires_in, MAX_LIFE)?;
-        let overlap = if request.overlap == 0 { OVERLAP } else { request.overlap.max(MIN_OVERLAP) };
+    /// Creates a successor for a key. The old key stays valid for the overlap period.
+    pub async fn rotate(&self, principal: &Principal, request: v1::RotateKeyRequest) -> Result<IssuedKey, Error> {
+        let old = self.find(principal, &request.id).await?;
+        principal.check_grant(old.role, old.tenant)?;
+        check_max("overlap", request.overlap, MAX_OVERLAP_SECS)?;
+        check_max("expires_in", request.expires_in, MAX_LIFETIME_SECS)?;
+        let overlap = if request.overlap == 0 { DEFAULT_OVERLAP_SECS } else { request.overlap.max(MIN_OVERLAP_SECS) };
         let created_ms = now_ms();
-        let ends_ms = after(created_ms, overlap);
+        let overlap_end_ms = add_seconds(created_ms, overlap);
         let expires_ms = match (request.keep_expiry, request.expires_in) {
             (true, 0) => old.expires_ms,
             (true, _) => {
-                return Err(Invalid::new("keep_expiry", "cannot be combined with expires_in")
+                return Err(InvalidField::new("keep_expiry", "cannot be combined with expires_in")
                     .with_code("conflicting_fields")
                     .into());
             }
-            (false, seconds) => (seconds > 0).then(|| after(created_ms, seconds)),
+            (false, seconds) => (seconds > 0).then(|| add_seconds(created_ms, seconds)),
         };
-        let made = self.make(|id, digest| KeyRecord { id, digest, created_ms, expires_ms, ..(*old).clone() })?;
-        let mut created = self.keep(made, |successor| Change::RotateKey { key: old.id, ends_ms, successor }).await?;
-        if let (Some(old_end), None) = (old.expires_ms, expires_ms) {
+        let generated =
+            self.generate_key(|id, digest| KeyRecord { id, digest, created_ms, expires_ms, ..(*old).clone() })?;
+        let mut created = self
+            .store(generated, |successor| Change::RotateKey { key: old.id, ends_ms: overlap_end_ms, successor })
+            .await?;
+        if let (Some(old_expiry), None) = (old.expires_ms, expires_ms) {
             created.notes.push(reason!("key_never_expires").message(format!(
                 "the new key never expires, although the old one was set to expire at {}; to have it expire, \
                  rotate it again and keep or set the expiration",
-                dnc_clock::time(old_end)
+                dnc_clock::format_rfc3339(old_expiry)
             )));
         }
         Ok(created)
     }
 
-    /// Ends a key: once this is answered no router takes it.
-    pub async fn revoke(&self, by: &Principal, id: &str) -> Result<(Arc<CatalogSnapshot>, Arc<KeyRecord>), Error> {
-        let deadline = decide::deadline();
-        let key = self.find(by, id).await?.id;
-        if by.key == Some(key) {
-            return Err(Error::Own);
+    /// Revokes a key. Once this returns, no router accepts it.
+    pub async fn revoke(
+        &self,
+        principal: &Principal,
+        id: &str,
+    ) -> Result<(Arc<CatalogSnapshot>, Arc<KeyRecord>), Error> {
+        let deadline = commit::deadline();
+        let key = self.find(principal, id).await?.id;
+        if principal.key == Some(key) {
+            return Err(Error::SelfRevocation);
         }
         let change = Change::RevokeKey { key, now_ms: now_ms() };
-        let (_, known) = decide::decide(&self.cluster, &change, deadline).await?;
-        info!(%key, by = by.name, "API key revoked");
-        let record = known.catalog.keys.all.get(&key).cloned().ok_or(Error::Unknown)?;
-        Ok((known, record))
+        let (_, snapshot) = commit::propose_and_confirm(&self.cluster, &change, deadline).await?;
+        info!(%key, by = principal.name, "API key revoked");
+        let record = snapshot.catalog.keys.all.get(&key).cloned().ok_or(Error::NotFound)?;
+        Ok((snapshot, record))
     }
 
-    /// A key that they see; waits a moment for one that another router may just have made.
-    async fn find(&self, by: &Principal, id: &str) -> Result<Arc<KeyRecord>, Error> {
-        let id: KeyId = id.parse().map_err(|why: ParseKeyIdError| Invalid::new("id", why.to_string()))?;
-        let known = decide::recent(&self.cluster, |catalog| catalog.keys.all.contains_key(&id)).await;
-        known.catalog.keys.all.get(&id).filter(|key| sees(by, key)).cloned().ok_or(Error::Unknown)
+    /// Looks up a key that is visible to `principal`. Waits briefly in case another router has just created it.
+    async fn find(&self, principal: &Principal, id: &str) -> Result<Arc<KeyRecord>, Error> {
+        let id: KeyId = id.parse().map_err(|error: ParseKeyIdError| InvalidField::new("id", error.to_string()))?;
+        let snapshot = commit::wait_briefly(&self.cluster, |catalog| catalog.keys.all.contains_key(&id)).await;
+        snapshot.catalog.keys.all.get(&id).filter(|key| can_see(principal, key)).cloned().ok_or(Error::NotFound)
     }
 
-    /// A new key and its record.
-    fn make(&self, record: impl FnOnce(KeyId, [u8; 32]) -> KeyRecord) -> Result<(ApiKey, KeyRecord), Error> {
-        let cluster_key = self.cluster.known().catalog.hmac_key().ok_or(ChangeError::Refused(Refusal::NotFounded))?;
+    /// Generates a secret, and builds its record from its ID and digest.
+    fn generate_key(&self, record: impl FnOnce(KeyId, [u8; 32]) -> KeyRecord) -> Result<(ApiKey, KeyRecord), Error> {
+        let cluster_key = self
+            .cluster
+            .snapshot()
+            .catalog
+            .hmac_key()
+            .ok_or(ChangeError::Rejected(CatalogRejection::NotBootstrapped))?;
         let key = generate();
         let digest = key.digest(&cluster_key);
         Ok((key, record(ApiKey::id(&digest), digest)))
     }
 
-    /// Has the catalog know a key. Nobody has it yet, so there is nothing to tell the shards.
-    async fn keep(
+    /// Commits a key to the catalog. No client has the key yet, so the shards need not confirm the change.
+    async fn store(
         &self,
         (key, record): (ApiKey, KeyRecord),
         change: impl FnOnce(KeyRecord) -> Change,
-    ) -> Result<Created, Error> {
-        // A new cluster reaches that level a moment after it is ready.
+    ) -> Result<IssuedKey, Error> {
+        // A new cluster reaches the feature level for API keys shortly after it becomes ready.
         self.cluster.reaches_level(dnc_core::access::LEVEL).await;
-        let (_, known) = decide::propose(&self.cluster, &change(record.clone()), decide::deadline()).await?;
+        let (_, snapshot) = commit::propose(&self.cluster, &change(record.clone()), commit::deadline()).await?;
         info!(key = %record.id, role = %record.role, "API key created");
-        Ok(Created { known, record: Arc::new(record), key, notes: Vec::new() })
+        Ok(IssuedKey { snapshot, record: Arc::new(record), key, notes: Vec::new() })
     }
 }
 
-fn at_most(field: &'static str, value: u64, max: u64) -> Result<(), Invalid> {
-    if value > max { Err(Invalid::new(field, format!("must be at most {max}"))) } else { Ok(()) }
+fn check_max(field: &'static str, value: u64, max: u64) -> Result<(), InvalidField> {
+    if value > max { Err(InvalidField::new(field, format!("must be at most {max}"))) } else { Ok(()) }
 }
 
-/// So many seconds later, milliseconds since 1970.
-fn after(ms: u64, seconds: u64) -> u64 {
+/// Adds `seconds` to a Unix timestamp in milliseconds.
+fn add_seconds(ms: u64, seconds: u64) -> u64 {
     ms.saturating_add(seconds.saturating_mul(1_000))
 }
 
-/// Whether a key is shown to them.
-fn sees(by: &Principal, key: &KeyRecord) -> bool {
-    by.tenant.is_none() || by.tenant == key.tenant
+fn can_see(principal: &Principal, key: &KeyRecord) -> bool {
+    principal.tenant.is_none() || principal.tenant == key.tenant
 }
 
 impl Diagnose for Error {
     fn reason(&self) -> Reason {
         match self {
-            Self::Invalid(why) => why.reason(),
-            Self::Unknown => reason!("key_not_found"),
+            Self::Invalid(error) => error.reason(),
+            Self::NotFound => reason!("key_not_found"),
             Self::Denied(..) => reason!("permission_denied"),
-            Self::Own => reason!("key_revokes_itself"),
-            Self::Change(why) => why.reason(),
+            Self::SelfRevocation => reason!("key_revokes_itself"),
+            Self::Change(error) => error.reason(),
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use dnc_cluster::testing::Fake;
-    use dnc_core::tenant::{DEFAULT_TENANT_ID, Terms};
+    use dnc_cluster::testing::FakeCluster;
+    use dnc_core::tenant::{DEFAULT_TENANT_ID, ListTerms};
 
     use super::*;
 
-    fn new_key(role: &str) -> v1::CreateKeyRequest {
+    fn create_request(role: &str) -> v1::CreateKeyRequest {
         v1::CreateKeyRequest { name: "dialer".into(), role: role.into(), ..v1::CreateKeyRequest::default() }
     }
 
     #[tokio::test]
     async fn a_key_is_shown_once_and_revoked_everywhere() {
-        let fake = Fake::upgraded();
+        let fake = FakeCluster::upgraded();
         let (keys, admin) = (ApiKeys::new(fake.shared()), Principal::admin("first"));
-        let made = keys.create(&admin, DEFAULT_TENANT_ID, new_key("telephony")).await.expect("made");
-        let catalog = format!("{:?}", fake.known().catalog);
-        assert!(!catalog.contains(made.key.expose()));
-        assert_eq!(keys.list(&admin).1, [Arc::clone(&made.record)]);
-        let (known, revoked) = keys.revoke(&admin, &made.record.id.to_string()).await.expect("revoked");
+        let created = keys
+            .create(&admin, DEFAULT_TENANT_ID, create_request("telephony"))
+            .await
+            .expect("the key should be created");
+        let catalog = format!("{:?}", fake.snapshot().catalog);
+        assert!(!catalog.contains(created.key.expose()));
+        assert_eq!(keys.list(&admin).1, [Arc::clone(&created.record)]);
+        let (snapshot, revoked) = keys.revoke(&admin, &created.record.id.to_string()).await.expect("revoked");
         assert!(revoked.revoked_ms.is_some());
-        assert_eq!(fake.barriers(), [known.catalog.revision]);
+        assert_eq!(fake.barriers(), [snapshot.catalog.revision]);
     }
 
     #[tokio::test]
-    async fn a_tenants_admin_sees_and_makes_keys_of_its_tenant_alone() {
-        let fake = Fake::upgraded();
-        fake.change(Change::CreateTenant { name: "acme".into(), terms: Terms::everything() });
-        let acme = fake.known().catalog.tenant_named("acme").expect("a tenant").id;
+    async fn tenant_admin_manages_only_its_tenants_keys() {
+        let fake = FakeCluster::upgraded();
+        fake.change(Change::CreateTenant { name: "acme".into(), terms: ListTerms::everything() });
+        let acme = fake.snapshot().catalog.tenant_named("acme").expect("a tenant").id;
         let keys = ApiKeys::new(fake.shared());
-        let first = Principal::admin("first");
-        let other = keys.create(&first, DEFAULT_TENANT_ID, new_key("admin")).await.expect("made").record;
-        let admin = keys.create(&first, acme, new_key("admin")).await.expect("made").record.principal();
+        let cluster_admin = Principal::admin("first");
+        let other = keys
+            .create(&cluster_admin, DEFAULT_TENANT_ID, create_request("admin"))
+            .await
+            .expect("the key should be created")
+            .record;
+        let admin = keys
+            .create(&cluster_admin, acme, create_request("admin"))
+            .await
+            .expect("the key should be created")
+            .record
+            .principal();
         assert_eq!(keys.list(&admin).1.len(), 1);
         let other = other.id.to_string();
-        assert!(matches!(keys.revoke(&admin, &other).await, Err(Error::Unknown)));
-        assert!(matches!(keys.create(&admin, DEFAULT_TENANT_ID, new_key("reader")).await, Err(Error::Denied(_))));
-        let whole = v1::CreateKeyRequest { whole_cluster: true, ..new_key("reader") };
-        assert!(matches!(keys.create(&admin, acme, whole).await, Err(Error::Denied(_))));
-        assert!(keys.create(&admin, acme, new_key("telephony")).await.is_ok());
+        assert!(matches!(keys.revoke(&admin, &other).await, Err(Error::NotFound)));
+        assert!(matches!(
+            keys.create(&admin, DEFAULT_TENANT_ID, create_request("reader")).await,
+            Err(Error::Denied(_))
+        ));
+        let cluster_wide = v1::CreateKeyRequest { whole_cluster: true, ..create_request("reader") };
+        assert!(matches!(keys.create(&admin, acme, cluster_wide).await, Err(Error::Denied(_))));
+        assert!(keys.create(&admin, acme, create_request("telephony")).await.is_ok());
         let own = admin.key.expect("a key").to_string();
-        assert!(matches!(keys.revoke(&admin, &own).await, Err(Error::Own)));
+        assert!(matches!(keys.revoke(&admin, &own).await, Err(Error::SelfRevocation)));
     }
 
     #[tokio::test]
-    async fn a_key_goes_on_beside_its_successor() {
-        let fake = Fake::upgraded();
+    async fn rotated_key_stays_valid_during_overlap() {
+        let fake = FakeCluster::upgraded();
         let (keys, admin) = (ApiKeys::new(fake.shared()), Principal::admin("first"));
-        let old = keys.create(&admin, DEFAULT_TENANT_ID, new_key("telephony")).await.expect("made").record;
+        let old = keys
+            .create(&admin, DEFAULT_TENANT_ID, create_request("telephony"))
+            .await
+            .expect("the key should be created")
+            .record;
         let request = v1::RotateKeyRequest { keep_expiry: false, id: old.id.to_string(), overlap: 1, expires_in: 0 };
-        let new = keys.rotate(&admin, request).await.expect("made").record;
-        let old = fake.known().catalog.keys.all[&old.id].clone();
+        let new = keys.rotate(&admin, request).await.expect("the key should be created").record;
+        let old = fake.snapshot().catalog.keys.all[&old.id].clone();
         assert_eq!((&new.name, new.role, new.expires_ms), (&old.name, old.role, None));
-        assert!(old.is_live(new.created_ms + 59_000) && !old.is_live(new.created_ms + 60_000));
+        assert!(old.is_active(new.created_ms + 59_000) && !old.is_active(new.created_ms + 60_000));
     }
 }

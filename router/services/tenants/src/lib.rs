@@ -12,14 +12,14 @@ mod terms;
 use std::sync::Arc;
 
 use dnc_cluster::SharedCluster;
-use dnc_cluster::decide::{self, ChangeError, RETRIES};
-use dnc_core::access::{Access, Denied, Principal};
-use dnc_core::catalog::{Catalog, Change, Decision, Refusal};
-use dnc_core::failure::{Failure, Invalid, Kind};
+use dnc_cluster::commit::{self, ChangeError, MAX_CONFLICT_RETRIES};
+use dnc_core::access::{Access, AccessDeniedError, Principal};
+use dnc_core::catalog::{Catalog, CatalogRejection, Change, Decision};
+use dnc_core::failure::{Failure, FailureKind, InvalidField};
 use dnc_core::ids::TenantId;
 use dnc_core::registry::check_name;
 use dnc_core::release::TENANT_ISOLATION;
-use dnc_core::tenant::{DEFAULT_TENANT_ID, SettingsPatch, Tenant, Terms};
+use dnc_core::tenant::{DEFAULT_TENANT_ID, ListTerms, SettingsPatch, Tenant};
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_meta_client::CatalogSnapshot;
 use dnc_proto::v1;
@@ -27,48 +27,48 @@ use tracing::info;
 
 pub use self::api::TenantsApi;
 
-/// Makes, shows and changes tenants.
+/// Creates, looks up and updates tenants.
 #[derive(Clone)]
 pub struct Tenants {
     cluster: SharedCluster,
 }
 
-/// A tenant, and the catalog that it is in.
+/// A tenant as of one snapshot of the catalog (the cluster metadata).
 #[derive(Clone, Debug)]
-pub struct Found {
-    /// The catalog.
-    pub known: Arc<CatalogSnapshot>,
+pub struct TenantSnapshot {
+    /// The catalog snapshot that contains the tenant.
+    pub snapshot: Arc<CatalogSnapshot>,
     id: TenantId,
 }
 
-/// Why there is no tenant to show, or why it was not changed.
+/// An error from looking up or changing a tenant.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A field is wrong.
+    /// A request field is invalid.
     #[error(transparent)]
-    Invalid(#[from] Invalid),
+    Invalid(#[from] InvalidField),
     /// No such tenant.
     #[error("there is no tenant of this name")]
-    Unknown,
+    NotFound,
     /// The key does not allow changing this setting.
     #[error("cannot change {0}: {1}")]
-    Denied(&'static str, #[source] Denied),
+    Denied(&'static str, #[source] AccessDeniedError),
     /// The key does not allow a change that can turn listed numbers CLEAR.
     #[error("this change can turn listed numbers CLEAR, so it needs a cluster-wide key with dnc:write: {0}")]
-    Loosens(#[source] Denied),
+    LooseningDenied(#[source] AccessDeniedError),
     /// The audit retention would shrink.
     #[error(
         "this shortens the audit retention, and older records would be destroyed within an hour: set the \
          `shorten` option to confirm"
     )]
-    Shortens,
+    ShortensRetention,
     /// A legal hold forbids the change.
     #[error("a legal hold forbids shortening the audit retention and turning recording off; lift the hold first")]
-    Held,
+    LegalHold,
     /// The cluster's feature level is too low.
     #[error("this setting needs feature level {TENANT_ISOLATION}; `dnc cluster upgrade` shows the remaining steps")]
     NotUpgraded,
-    /// It is not decided, or not everywhere.
+    /// The change was not committed, or not confirmed by every shard.
     #[error(transparent)]
     Change(#[from] ChangeError),
 }
@@ -76,137 +76,167 @@ pub enum Error {
 // === impl Failure for Error ===
 
 impl Failure for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FailureKind {
         match self {
-            Error::Invalid(_) => Kind::Invalid,
-            Error::Unknown => Kind::NotFound,
-            Error::Denied(..) | Error::Loosens(_) => Kind::Forbidden,
-            Error::Shortens | Error::Held | Error::NotUpgraded => Kind::Precondition,
-            Error::Change(why) => why.kind(),
+            Error::Invalid(_) => FailureKind::Invalid,
+            Error::NotFound => FailureKind::NotFound,
+            Error::Denied(..) | Error::LooseningDenied(_) => FailureKind::Forbidden,
+            Error::ShortensRetention | Error::LegalHold | Error::NotUpgraded => FailureKind::Precondition,
+            Error::Change(error) => error.kind(),
         }
     }
 
-    fn invalid(&self) -> Option<&Invalid> {
-        if let Error::Invalid(why) = self { Some(why) } else { None }
+    fn invalid_field(&self) -> Option<&InvalidField> {
+        if let Error::Invalid(error) = self { Some(error) } else { None }
     }
 }
 
-impl From<Refusal> for Error {
-    fn from(why: Refusal) -> Self {
-        Error::Change(ChangeError::Refused(why))
+impl From<CatalogRejection> for Error {
+    fn from(error: CatalogRejection) -> Self {
+        Error::Change(ChangeError::Rejected(error))
     }
 }
 
-// === impl Found ===
+// === impl TenantSnapshot ===
 
-impl Found {
+impl TenantSnapshot {
     /// The tenant.
     pub fn tenant(&self) -> &Tenant {
-        self.known.catalog.tenants.get(&self.id).expect("found in this very catalog, and none is ever removed")
+        self.snapshot
+            .catalog
+            .tenants
+            .get(&self.id)
+            .expect("the tenant was in this snapshot, and tenants are never removed")
     }
 }
 
 // === impl Tenants ===
 
 impl Tenants {
-    /// The tenants of this cluster.
+    /// Creates the tenant service for `cluster`.
     pub fn new(cluster: SharedCluster) -> Self {
         Self { cluster }
     }
 
-    /// All tenants, and the catalog they are in.
+    /// Returns the current catalog snapshot, which contains all tenants.
     pub fn list(&self) -> Arc<CatalogSnapshot> {
-        self.cluster.known()
+        self.cluster.snapshot()
     }
 
-    /// Finds a tenant by its name; waits a moment for one that another router may just have made.
-    pub async fn get(&self, name: &str) -> Result<Found, Error> {
-        let known = decide::recent(&self.cluster, |catalog| catalog.tenant_named(name).is_some()).await;
-        let id = known.catalog.tenant_named(name).ok_or(Error::Unknown)?.id;
-        Ok(Found { known, id })
+    /// Looks up a tenant by name. Waits briefly in case another router has just created it.
+    pub async fn get(&self, name: &str) -> Result<TenantSnapshot, Error> {
+        let snapshot = commit::wait_briefly(&self.cluster, |catalog| catalog.tenant_named(name).is_some()).await;
+        let id = snapshot.catalog.tenant_named(name).ok_or(Error::NotFound)?.id;
+        Ok(TenantSnapshot { snapshot, id })
     }
 
-    /// Finds a tenant by its id.
-    pub fn find(&self, id: TenantId) -> Result<Found, Error> {
-        let known = self.cluster.known();
-        known.catalog.tenants.get(&id).ok_or(Refusal::NotFounded)?;
-        Ok(Found { known, id })
+    /// Looks up a tenant by ID.
+    pub fn find(&self, id: TenantId) -> Result<TenantSnapshot, Error> {
+        let snapshot = self.cluster.snapshot();
+        snapshot.catalog.tenants.get(&id).ok_or(CatalogRejection::NotBootstrapped)?;
+        Ok(TenantSnapshot { snapshot, id })
     }
 
-    /// Creates a tenant, or finds an identical one. By default it has no subscriptions and requires a federal registry.
-    pub async fn create(&self, by: &Principal, request: v1::CreateTenantRequest) -> Result<Found, Error> {
-        let deadline = decide::deadline();
-        check_name(&request.name).map_err(|why| Invalid::new("name", why.to_string()).with_code("invalid_name"))?;
-        let (holds, requires) = (request.holds.as_ref(), request.requires.as_ref());
-        let known =
-            decide::recent(&self.cluster, |catalog| terms::read(catalog, &Terms::default(), holds, requires).is_ok())
-                .await;
-        let terms = terms::read(&known.catalog, &Terms::default(), holds, requires)?;
-        if terms.is_looser_than(&Terms::default()) {
-            by.check(Access::LOOSEN).map_err(Error::Loosens)?;
+    /// Creates a tenant, or returns an existing identical one. By default, it has no subscriptions and requires a
+    /// federal registry.
+    pub async fn create(
+        &self,
+        principal: &Principal,
+        request: v1::CreateTenantRequest,
+    ) -> Result<TenantSnapshot, Error> {
+        let deadline = commit::deadline();
+        check_name(&request.name)
+            .map_err(|error| InvalidField::new("name", error.to_string()).with_code("invalid_name"))?;
+        let (subscriptions, requires) = (request.holds.as_ref(), request.requires.as_ref());
+        let snapshot = commit::wait_briefly(&self.cluster, |catalog| {
+            terms::parse(catalog, &ListTerms::default(), subscriptions, requires).is_ok()
+        })
+        .await;
+        let terms = terms::parse(&snapshot.catalog, &ListTerms::default(), subscriptions, requires)?;
+        if terms.is_looser_than(&ListTerms::default()) {
+            principal.check(Access::LOOSEN).map_err(Error::LooseningDenied)?;
         }
         let change = Change::CreateTenant { name: request.name, terms };
-        let (Decision::Tenant { id, .. }, known) = decide::propose(&self.cluster, &change, deadline).await? else {
+        let (Decision::Tenant { id, .. }, snapshot) = commit::propose(&self.cluster, &change, deadline).await? else {
             return Err(ChangeError::Unexpected.into());
         };
-        let found = Found { known, id };
-        // No router checks for a tenant that it does not know. But an existing one may have been changed a moment ago.
-        if found.tenant().edition > 1 {
-            decide::confirm(&self.cluster, &found.known, deadline).await?;
+        let tenant = TenantSnapshot { snapshot, id };
+        // A new tenant needs no confirmation, because no router serves checks for a tenant that it does not know. An
+        // existing one may have a recent change that is not confirmed yet.
+        if tenant.tenant().edition > 1 {
+            commit::confirm(&self.cluster, &tenant.snapshot, deadline).await?;
         }
         info!(tenant = %id, "tenant created");
-        Ok(found)
+        Ok(tenant)
     }
 
     /// Changes a tenant's subscriptions and requirements.
-    pub async fn update(&self, by: &Principal, request: v1::UpdateTenantRequest) -> Result<Found, Error> {
-        let v1::UpdateTenantRequest { name, holds, requires, edition, keep_held, drops } = request;
-        let found = self.get(&name).await?;
-        let asked = v1::TenantSettingsPatch { edition, holds, keep_held, drops, requires, ..Default::default() };
-        self.patch(by, found.id, &asked).await
+    pub async fn update(
+        &self,
+        principal: &Principal,
+        request: v1::UpdateTenantRequest,
+    ) -> Result<TenantSnapshot, Error> {
+        let v1::UpdateTenantRequest { name, holds: subscriptions, requires, edition, keep_held, drops } = request;
+        let tenant = self.get(&name).await?;
+        let patch =
+            v1::TenantSettingsPatch { edition, holds: subscriptions, keep_held, drops, requires, ..Default::default() };
+        self.patch(principal, tenant.id, &patch).await
     }
 
     /// Changes any settings of a tenant. When it returns, no router uses the old ones.
-    pub async fn patch(&self, by: &Principal, id: TenantId, asked: &v1::TenantSettingsPatch) -> Result<Found, Error> {
-        patch::authorize(by, asked)?;
-        let read = |catalog: &Catalog, before: &Tenant| patch::read(by, catalog, before, asked, dnc_clock::today());
-        self.change(id, asked.edition == 0, read).await
+    pub async fn patch(
+        &self,
+        principal: &Principal,
+        id: TenantId,
+        request: &v1::TenantSettingsPatch,
+    ) -> Result<TenantSnapshot, Error> {
+        patch::authorize(principal, request)?;
+        let build_patch = |catalog: &Catalog, current: &Tenant| {
+            patch::build(principal, catalog, current, request, dnc_clock::today())
+        };
+        self.commit_patch(id, request.edition == 0, build_patch).await
     }
 
     /// Changes a tenant's policies, or the rules of all tenants. When it returns, no router uses the old ones.
-    pub async fn patch_policies(&self, id: TenantId, asked: &v1::PoliciesPatch) -> Result<Found, Error> {
-        let read = |_: &Catalog, before: &Tenant| {
-            let options = crate::policies::apply(before.options.clone(), asked, dnc_clock::timestamp())?;
-            Ok(SettingsPatch { options: Some(options), ..SettingsPatch::new(before.id, Some(before.edition)) })
+    pub async fn patch_policies(&self, id: TenantId, request: &v1::PoliciesPatch) -> Result<TenantSnapshot, Error> {
+        let build_patch = |_: &Catalog, current: &Tenant| {
+            let options = crate::policies::apply(current.options.clone(), request, dnc_clock::timestamp())?;
+            Ok(SettingsPatch { options: Some(options), ..SettingsPatch::new(current.id, Some(current.edition)) })
         };
-        let Found { known, .. } = self.change(if asked.global { DEFAULT_TENANT_ID } else { id }, true, read).await?;
-        Ok(Found { known, id })
+        let TenantSnapshot { snapshot, .. } =
+            self.commit_patch(if request.global { DEFAULT_TENANT_ID } else { id }, true, build_patch).await?;
+        Ok(TenantSnapshot { snapshot, id })
     }
 
-    /// Proposes the patch that `read` makes of the current settings. If they change meanwhile, it `may_retry`.
-    async fn change(
+    /// Commits the patch that `build_patch` derives from the current settings. After a concurrent change, it retries
+    /// only if `may_retry`.
+    async fn commit_patch(
         &self,
         id: TenantId,
         may_retry: bool,
-        read: impl Fn(&Catalog, &Tenant) -> Result<SettingsPatch, Error>,
-    ) -> Result<Found, Error> {
-        let (deadline, mut retries) = (decide::deadline(), 0);
+        build_patch: impl Fn(&Catalog, &Tenant) -> Result<SettingsPatch, Error>,
+    ) -> Result<TenantSnapshot, Error> {
+        let (deadline, mut retries) = (commit::deadline(), 0);
         loop {
             // Omitted settings keep their current values, which this router may not have seen yet.
-            let (_, known) = decide::propose(&self.cluster, &Change::Read, deadline).await?;
-            let patch = read(&known.catalog, known.catalog.tenants.get(&id).ok_or(Error::Unknown)?)?;
+            let (_, snapshot) = commit::propose(&self.cluster, &Change::Read, deadline).await?;
+            let patch = build_patch(&snapshot.catalog, snapshot.catalog.tenants.get(&id).ok_or(Error::NotFound)?)?;
             let change = match patch.single_change() {
-                _ if known.catalog.level >= TENANT_ISOLATION => Change::PatchTenant(patch.into()),
+                _ if snapshot.catalog.level >= TENANT_ISOLATION => Change::PatchTenant(patch.into()),
                 Some(change) => change,
                 None if self.cluster.reaches_level(TENANT_ISOLATION).await => continue,
                 None => return Err(Error::NotUpgraded),
             };
-            match decide::decide(&self.cluster, &change, deadline).await {
-                Err(ChangeError::Refused(Refusal::Edited)) if may_retry && retries < RETRIES => retries += 1,
-                decided => {
-                    let (_, known) = decided?;
+            match commit::propose_and_confirm(&self.cluster, &change, deadline).await {
+                Err(ChangeError::Rejected(CatalogRejection::ConcurrentChange))
+                    if may_retry && retries < MAX_CONFLICT_RETRIES =>
+                {
+                    retries += 1
+                }
+                result => {
+                    let (_, snapshot) = result?;
                     info!(tenant = %id, "tenant changed");
-                    return Ok(Found { known, id });
+                    return Ok(TenantSnapshot { snapshot, id });
                 }
             }
         }
@@ -219,14 +249,14 @@ mod tests;
 impl Diagnose for Error {
     fn reason(&self) -> Reason {
         match self {
-            Self::Invalid(why) => why.reason(),
-            Self::Unknown => reason!("tenant_not_found"),
+            Self::Invalid(error) => error.reason(),
+            Self::NotFound => reason!("tenant_not_found"),
             Self::Denied(..) => reason!("permission_denied"),
-            Self::Loosens(..) => reason!("permission_denied"),
-            Self::Shortens => reason!("retention_not_confirmed"),
-            Self::Held => reason!("legal_hold"),
+            Self::LooseningDenied(..) => reason!("permission_denied"),
+            Self::ShortensRetention => reason!("retention_not_confirmed"),
+            Self::LegalHold => reason!("legal_hold"),
             Self::NotUpgraded => reason!("upgrade_required"),
-            Self::Change(why) => why.reason(),
+            Self::Change(error) => error.reason(),
         }
     }
 }

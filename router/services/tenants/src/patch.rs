@@ -1,167 +1,183 @@
 //! Validates and authorizes a request to change a tenant's settings. No I/O.
 
 use dnc_core::access::{Access, Principal};
-use dnc_core::audit::{Policy, Recording};
-use dnc_core::catalog::{Catalog, Refusal};
-use dnc_core::failure::{Invalid, MAX_ID_BYTES};
-use dnc_core::gate::Stage;
+use dnc_core::audit::{RecordingMode, TenantAuditPolicy};
+use dnc_core::catalog::{Catalog, CatalogRejection};
+use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
+use dnc_core::gate::RolloutStage;
 use dnc_core::registry::Registry;
 use dnc_core::scope_name::DeclaredNames;
-use dnc_core::suppression::MAX_TEXT;
-use dnc_core::tenant::{DEFAULT_TENANT_ID, ExemptionSource, SettingsPatch, Tenant, TenantOptions, Terms};
+use dnc_core::suppression::MAX_TEXT_BYTES;
+use dnc_core::tenant::{DEFAULT_TENANT_ID, ExemptionSource, ListTerms, SettingsPatch, Tenant, TenantOptions};
 use dnc_proto::v1::{self, TenantSettingsPatch};
 use jiff::civil::Date;
 
 use super::{Error, terms};
 
-/// The longest audit retention: a hundred years.
-const MAX_KEEP_DAYS: u32 = 36_500;
+/// The maximum audit retention: 100 years.
+const MAX_RETENTION_DAYS: u32 = 36_500;
 const MAX_SOURCE_AGE_DAYS: u32 = 366;
 
-/// Fails unless the key allows every setting in the request. [`read`] checks what depends on the current values.
-pub fn authorize(by: &Principal, asked: &TenantSettingsPatch) -> Result<(), Error> {
-    let has_declines = !asked.add_declines.is_empty() || !asked.remove_declines.is_empty();
-    if has_terms(asked) || has_declines || asked.require_tenant.is_some() {
-        let [one, other] = Access::SUBSCRIBE.map(|access| by.check(access));
-        one.or(other).map_err(|why| Error::Denied("subscriptions, declines or require_tenant", why))?;
+/// Fails unless `principal` may change every setting in the request. [`build`] checks the permissions that depend on
+/// the current values.
+pub fn authorize(principal: &Principal, request: &TenantSettingsPatch) -> Result<(), Error> {
+    let has_declines = !request.add_declines.is_empty() || !request.remove_declines.is_empty();
+    if changes_terms(request) || has_declines || request.require_tenant.is_some() {
+        let [one, other] = Access::SUBSCRIBE.map(|access| principal.check(access));
+        one.or(other).map_err(|error| Error::Denied("subscriptions, declines or require_tenant", error))?;
     }
-    if asked.suspended.is_some() {
-        by.check(Access::SUSPEND).map_err(|why| Error::Denied("the suspension", why))?;
+    if request.suspended.is_some() {
+        principal.check(Access::SUSPEND).map_err(|error| Error::Denied("the suspension", error))?;
     }
-    if asked.audit.is_some() || !asked.rollout.is_empty() || has_own_options(asked) {
-        by.check(Access::CONFIGURE).map_err(|why| Error::Denied("these settings", why))?;
+    if request.audit.is_some() || !request.rollout.is_empty() || changes_options(request) {
+        principal.check(Access::CONFIGURE).map_err(|error| Error::Denied("these settings", error))?;
     }
     Ok(())
 }
 
-/// The patch that a request makes of a tenant's current settings.
-pub fn read(
-    by: &Principal,
+/// Validates a request against the tenant's current settings, and returns the patch to commit.
+pub fn build(
+    principal: &Principal,
     catalog: &Catalog,
     tenant: &Tenant,
-    asked: &TenantSettingsPatch,
+    request: &TenantSettingsPatch,
     today: Date,
 ) -> Result<SettingsPatch, Error> {
-    let mut patch = SettingsPatch::new(tenant.id, Some(if asked.edition > 0 { asked.edition } else { tenant.edition }));
-    // Dropping a retired registry loosens nothing.
-    let before = Tenant { terms: terms::read(catalog, &tenant.terms, None, None)?, ..tenant.clone() };
-    let mut now = terms::read(catalog, &before.terms, asked.holds.as_ref(), asked.requires.as_ref())?;
-    if asked.keep_held && asked.holds.is_some() {
-        now.holds = terms::both(before.terms.holds.clone(), now.holds);
+    let mut patch =
+        SettingsPatch::new(tenant.id, Some(if request.edition > 0 { request.edition } else { tenant.edition }));
+    // Remove retired registries from the baseline, so that dropping them does not count as loosening.
+    let before = Tenant { terms: terms::parse(catalog, &tenant.terms, None, None)?, ..tenant.clone() };
+    let mut new_terms = terms::parse(catalog, &before.terms, request.holds.as_ref(), request.requires.as_ref())?;
+    if request.keep_held && request.holds.is_some() {
+        new_terms.subscriptions = terms::merge(before.terms.subscriptions.clone(), new_terms.subscriptions);
     }
-    terms::drop_held(&mut now.holds, catalog, &asked.drops)?;
-    patch.options = Some(options(catalog, tenant, &now, asked, today)?).filter(|options| *options != tenant.options);
-    patch.audit = asked.audit.as_ref().map(|audit| audit_policy(tenant.audit.clone(), audit)).transpose()?;
-    for (name, stage) in &asked.rollout {
-        let stage = (stage != Stage::ENFORCE).then(|| stage.parse::<Stage>()).transpose();
-        let stage = stage.map_err(|why| Invalid::new("stage", why.to_string()))?;
-        patch.rollout.insert(catalog.registry_named(name).ok_or(Refusal::UnknownRegistry)?.id, stage);
+    terms::unsubscribe(&mut new_terms.subscriptions, catalog, &request.drops)?;
+    patch.options = Some(patched_options(catalog, tenant, &new_terms, request, today)?)
+        .filter(|options| *options != tenant.options);
+    patch.audit = request.audit.as_ref().map(|audit| patched_audit_policy(tenant.audit.clone(), audit)).transpose()?;
+    for (name, stage) in &request.rollout {
+        let stage = (stage != RolloutStage::ENFORCE).then(|| stage.parse::<RolloutStage>()).transpose();
+        let stage = stage.map_err(|error| InvalidField::new("stage", error.to_string()))?;
+        patch.rollout.insert(catalog.registry_named(name).ok_or(CatalogRejection::UnknownRegistry)?.id, stage);
     }
-    // A patch that changes nothing is still proposed, because it may repeat one that is not in force everywhere yet.
+    // A no-op patch is still proposed, because it may be a retry of one that is not in effect on every router yet.
     let is_empty = patch == SettingsPatch::new(patch.tenant, patch.edition);
-    if has_terms(asked) {
-        patch.terms = Some(now);
+    if changes_terms(request) {
+        patch.terms = Some(new_terms);
     } else if is_empty {
         patch.terms = Some(before.terms.clone());
     }
-    if asked.edition == 0 && patch.terms.is_none() && patch.audit.is_none() && patch.options.is_none() {
+    if request.edition == 0 && patch.terms.is_none() && patch.audit.is_none() && patch.options.is_none() {
         // Rollout stages do not depend on the current settings.
         patch.edition = None;
     }
     if patch.loosens(&before) {
-        by.check(Access::LOOSEN).map_err(Error::Loosens)?;
+        principal.check(Access::LOOSEN).map_err(Error::LooseningDenied)?;
     }
     Ok(patch)
 }
 
-fn has_terms(asked: &TenantSettingsPatch) -> bool {
-    asked.holds.is_some() || asked.requires.is_some() || !asked.drops.is_empty()
+fn changes_terms(request: &TenantSettingsPatch) -> bool {
+    request.holds.is_some() || request.requires.is_some() || !request.drops.is_empty()
 }
 
-fn has_own_options(asked: &TenantSettingsPatch) -> bool {
-    let names = [&asked.add_brands, &asked.remove_brands, &asked.add_campaigns, &asked.remove_campaigns];
+fn changes_options(request: &TenantSettingsPatch) -> bool {
+    let names = [&request.add_brands, &request.remove_brands, &request.add_campaigns, &request.remove_campaigns];
     names.iter().any(|names| !names.is_empty())
-        || asked.opt_outs_across_campaigns.is_some()
-        || asked.company_name.is_some()
-        || !asked.exemption_max_age_days.is_empty()
+        || request.opt_outs_across_campaigns.is_some()
+        || request.company_name.is_some()
+        || !request.exemption_max_age_days.is_empty()
 }
 
-fn options(
+fn patched_options(
     catalog: &Catalog,
     tenant: &Tenant,
-    terms: &Terms,
-    asked: &TenantSettingsPatch,
+    terms: &ListTerms,
+    request: &TenantSettingsPatch,
     today: Date,
-) -> Result<TenantOptions, Invalid> {
+) -> Result<TenantOptions, InvalidField> {
     let mut options = tenant.options.clone();
-    // A later drop of the subscription must not revive an old decline.
-    options.declines.retain(|id| !terms.holds_all_of(*id));
-    for name in &asked.remove_declines {
-        options.declines.remove(&declinable("remove_declines", catalog, name)?.id);
+    // Subscribing clears a decline (the decision not to use a registry), so that unsubscribing later does not revive
+    // it.
+    options.declines.retain(|id| !terms.is_fully_subscribed(*id));
+    for name in &request.remove_declines {
+        options.declines.remove(&declinable_registry("remove_declines", catalog, name)?.id);
     }
-    for name in &asked.add_declines {
-        let id = declinable("add_declines", catalog, name)?.id;
-        if terms.holds_all_of(id) {
-            return Err(Invalid::new(
+    for name in &request.add_declines {
+        let id = declinable_registry("add_declines", catalog, name)?.id;
+        if terms.is_fully_subscribed(id) {
+            return Err(InvalidField::new(
                 "add_declines",
                 format!("the tenant is subscribed to {name:?}; drop the subscription too"),
             ));
         }
         options.declines.insert(id);
     }
-    declare("add_brands", &mut options.brands, &asked.add_brands, &asked.remove_brands)?;
-    declare("add_campaigns", &mut options.campaigns, &asked.add_campaigns, &asked.remove_campaigns)?;
-    options.opt_outs_across_campaigns = asked.opt_outs_across_campaigns.unwrap_or(options.opt_outs_across_campaigns);
-    for (name, days) in &asked.exemption_max_age_days {
-        limit_source(&mut options, name, *days, today)?;
+    update_declared_names("add_brands", &mut options.brands, &request.add_brands, &request.remove_brands)?;
+    update_declared_names("add_campaigns", &mut options.campaigns, &request.add_campaigns, &request.remove_campaigns)?;
+    options.opt_outs_across_campaigns = request.opt_outs_across_campaigns.unwrap_or(options.opt_outs_across_campaigns);
+    for (name, days) in &request.exemption_max_age_days {
+        set_source_max_age(&mut options, name, *days, today)?;
     }
-    if let Some(name) = &asked.company_name {
-        Invalid::limit("company_name", name, MAX_ID_BYTES)?;
+    if let Some(name) = &request.company_name {
+        InvalidField::check_len("company_name", name, MAX_ID_BYTES)?;
         name.trim().clone_into(&mut options.company_name);
     }
-    if let Some(reason) = &asked.suspended {
-        Invalid::limit("suspended", reason, MAX_ID_BYTES)?;
+    if let Some(reason) = &request.suspended {
+        InvalidField::check_len("suspended", reason, MAX_ID_BYTES)?;
         options.suspended = Some(reason.clone()).filter(|reason| !reason.is_empty());
     }
-    if asked.require_tenant.is_some() && tenant.id != DEFAULT_TENANT_ID {
-        return Err(Invalid::new("require_tenant", "applies to the whole cluster; set it on the tenant `default`"));
+    if request.require_tenant.is_some() && tenant.id != DEFAULT_TENANT_ID {
+        return Err(InvalidField::new(
+            "require_tenant",
+            "applies to the whole cluster; set it on the tenant `default`",
+        ));
     }
-    options.require_tenant = asked.require_tenant.unwrap_or(options.require_tenant);
+    options.require_tenant = request.require_tenant.unwrap_or(options.require_tenant);
     Ok(options)
 }
 
-fn declinable<'a>(field: &'static str, catalog: &'a Catalog, name: &str) -> Result<&'a Registry, Invalid> {
-    let found =
+fn declinable_registry<'a>(
+    field: &'static str,
+    catalog: &'a Catalog,
+    name: &str,
+) -> Result<&'a Registry, InvalidField> {
+    let registry =
         catalog.registry_named(name).filter(|registry| registry.kind.needs_decision() && registry.owner.is_none());
-    found.ok_or_else(|| Invalid::new(field, format!("{name:?} is not a shared state or litigation registry")))
+    registry.ok_or_else(|| InvalidField::new(field, format!("{name:?} is not a shared state or litigation registry")))
 }
 
-fn declare(field: &'static str, names: &mut DeclaredNames, add: &[String], remove: &[String]) -> Result<(), Invalid> {
+fn update_declared_names(
+    field: &'static str,
+    names: &mut DeclaredNames,
+    add: &[String],
+    remove: &[String],
+) -> Result<(), InvalidField> {
     remove.iter().for_each(|name| names.remove(name));
     for (name, position) in add.iter().zip(1..) {
-        Invalid::limit(field, name, MAX_ID_BYTES)?;
+        InvalidField::check_len(field, name, MAX_ID_BYTES)?;
         if name.chars().any(char::is_control) || !names.insert(name) {
-            return Err(Invalid::new(
+            return Err(InvalidField::new(
                 field,
                 format!("name {position} is empty or a placeholder, or has a control character"),
             ));
         }
     }
     if names.spellings().len() > DeclaredNames::MAX {
-        return Err(Invalid::new(field, format!("a tenant can declare at most {} names", DeclaredNames::MAX)));
+        return Err(InvalidField::new(field, format!("a tenant can declare at most {} names", DeclaredNames::MAX)));
     }
     Ok(())
 }
 
-fn limit_source(options: &mut TenantOptions, name: &str, days: u32, today: Date) -> Result<(), Invalid> {
+fn set_source_max_age(options: &mut TenantOptions, name: &str, days: u32, today: Date) -> Result<(), InvalidField> {
     const FIELD: &str = "exemption_max_age_days";
-    Invalid::require(FIELD, name, MAX_TEXT)?;
+    InvalidField::require(FIELD, name, MAX_TEXT_BYTES)?;
     let sources = &mut options.exemption_sources;
     let imported_on = sources.remove(name).map_or(today, |source| source.imported_on);
     match days {
         0 => {}
         _ if sources.len() >= ExemptionSource::MAX => {
-            return Err(Invalid::new(
+            return Err(InvalidField::new(
                 FIELD,
                 format!("at most {} sources can have a maximum age", ExemptionSource::MAX),
             ));
@@ -169,36 +185,39 @@ fn limit_source(options: &mut TenantOptions, name: &str, days: u32, today: Date)
         1..=MAX_SOURCE_AGE_DAYS => {
             _ = sources.insert(name.into(), ExemptionSource { max_age_days: days as u16, imported_on })
         }
-        _ => return Err(Invalid::new(FIELD, format!("must be 0 to {MAX_SOURCE_AGE_DAYS}"))),
+        _ => return Err(InvalidField::new(FIELD, format!("must be 0 to {MAX_SOURCE_AGE_DAYS}"))),
     }
     Ok(())
 }
 
-fn audit_policy(mut policy: Policy, asked: &v1::SetAuditPolicyRequest) -> Result<Policy, Error> {
-    let was_recording = policy.recording != Recording::Off;
-    if !asked.recording.is_empty() {
-        let known = Recording::ALL.into_iter().find(|known| known.as_str() == asked.recording);
-        policy.recording = known.ok_or_else(|| Invalid::new("recording", "must be off, best_effort or strict"))?;
+fn patched_audit_policy(
+    mut policy: TenantAuditPolicy,
+    request: &v1::SetAuditPolicyRequest,
+) -> Result<TenantAuditPolicy, Error> {
+    let was_recording = policy.recording != RecordingMode::Off;
+    if !request.recording.is_empty() {
+        let mode = RecordingMode::ALL.into_iter().find(|mode| mode.as_str() == request.recording);
+        policy.recording = mode.ok_or_else(|| InvalidField::new("recording", "must be off, best_effort or strict"))?;
     }
-    if let Some(hold) = &asked.hold {
-        Invalid::limit("hold", hold, MAX_ID_BYTES)?;
+    if let Some(hold) = &request.hold {
+        InvalidField::check_len("hold", hold, MAX_ID_BYTES)?;
         policy.hold = Some(hold.clone()).filter(|hold| !hold.is_empty());
     }
     let mut shortens = false;
-    for (field, days, kept) in [
-        ("keep_checks_days", asked.keep_checks_days, &mut policy.keep_checks),
-        ("keep_changes_days", asked.keep_changes_days, &mut policy.keep_changes),
-        ("keep_calls_days", asked.keep_calls_days, &mut policy.keep_calls),
+    for (field, days, retention) in [
+        ("keep_checks_days", request.keep_checks_days, &mut policy.keep_checks),
+        ("keep_changes_days", request.keep_changes_days, &mut policy.keep_changes),
+        ("keep_calls_days", request.keep_calls_days, &mut policy.keep_calls),
     ] {
         let days = match days {
             0 => continue,
-            1..=MAX_KEEP_DAYS => days as u16,
-            _ => return Err(Invalid::new(field, format!("must be 1 to {MAX_KEEP_DAYS}")).into()),
+            1..=MAX_RETENTION_DAYS => days as u16,
+            _ => return Err(InvalidField::new(field, format!("must be 1 to {MAX_RETENTION_DAYS}")).into()),
         };
-        shortens |= days < std::mem::replace(kept, days);
+        shortens |= days < std::mem::replace(retention, days);
     }
-    if policy.hold.is_some() && (shortens || (was_recording && policy.recording == Recording::Off)) {
-        return Err(Error::Held);
+    if policy.hold.is_some() && (shortens || (was_recording && policy.recording == RecordingMode::Off)) {
+        return Err(Error::LegalHold);
     }
-    if shortens && !asked.shorten { Err(Error::Shortens) } else { Ok(policy) }
+    if shortens && !request.shorten { Err(Error::ShortensRetention) } else { Ok(policy) }
 }

@@ -1,20 +1,21 @@
-//! The rollout of registries at the gate: their stages, and what they would have stopped.
+//! Reports on rollouts: the gradual enforcement of a registry at the gate, the endpoint that allows or denies calls. It
+//! shows each registry's stage, and how many calls it would have blocked.
 
 use dnc_clock::today;
 use dnc_cluster::SharedCluster;
 use dnc_core::counts::Counts;
-use dnc_core::failure::{Failure, Invalid, Kind};
-use dnc_core::gate::{Passage, Stage, can_roll_out};
+use dnc_core::failure::{Failure, FailureKind, InvalidField};
+use dnc_core::gate::{GateOutcome, RolloutStage, can_roll_out};
 use dnc_core::ids::TenantId;
 use dnc_core::registry::Registry;
-use dnc_core::tenant::Holds;
+use dnc_core::tenant::Subscriptions;
 use dnc_diagnostic::{Diagnose, Reason};
 use dnc_proto::v1;
 use dnc_reports::{Period, ReportScope, Reports};
 use jiff::Span;
 
-/// Days that are counted unless others are asked for, and at most.
-const DAYS: u32 = 7;
+/// The default length of the reporting period.
+const DEFAULT_DAYS: u32 = 7;
 const MAX_DAYS: u32 = 366;
 
 /// Shows rollouts. They are changed like other tenant settings.
@@ -24,65 +25,68 @@ pub struct Rollouts {
     reports: Reports,
 }
 
-/// Why a rollout is not shown.
+/// An error from reporting on a rollout.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A field is wrong.
+    /// A request field is invalid.
     #[error(transparent)]
-    Invalid(#[from] Invalid),
-    /// The counters were not read.
+    Invalid(#[from] InvalidField),
+    /// Reading the counters failed.
     #[error(transparent)]
     Report(#[from] dnc_reports::Error),
 }
 
-/// The name of a stage.
-pub fn word(stage: Option<Stage>) -> String {
-    stage.map_or(Stage::ENFORCE.into(), |stage| stage.to_string())
+/// Returns the API name of a stage. `None` means fully enforced.
+pub fn stage_name(stage: Option<RolloutStage>) -> String {
+    stage.map_or(RolloutStage::ENFORCE.into(), |stage| stage.to_string())
 }
 
 // === impl Rollouts ===
 
 impl Rollouts {
-    /// Those of this cluster.
+    /// Creates the rollout service for `cluster`.
     pub fn new(cluster: SharedCluster, reports: Reports) -> Rollouts {
         Rollouts { cluster, reports }
     }
 
-    /// The lists of a tenant that can be rolled out, and what its gate has done in the last days.
-    pub async fn show(&self, tenant: TenantId, asked: v1::GetRolloutRequest) -> Result<v1::Rollout, Error> {
-        let days = match asked.days {
-            0 => DAYS,
+    /// Returns the tenant's registries that can be rolled out, and its gate counts for the last `request.days` days.
+    pub async fn show(&self, tenant: TenantId, request: v1::GetRolloutRequest) -> Result<v1::Rollout, Error> {
+        let days = match request.days {
+            0 => DEFAULT_DAYS,
             days @ ..=MAX_DAYS => days,
-            _ => return Err(Invalid::new("days", format!("must be at most {MAX_DAYS}")).into()),
+            _ => return Err(InvalidField::new("days", format!("must be at most {MAX_DAYS}")).into()),
         };
-        let (last, mut sum) = (today(), Counts::default());
-        let since = last.saturating_sub(Span::new().days(days - 1)).to_string();
-        let period = Period::parse(&since, &last.to_string())?;
-        let counted = self.reports.counts(ReportScope::Tenant(tenant), period, self.reports.deadline()).await?;
-        counted.values().for_each(|day| sum.add(day));
-        let count = |word: &str| sum.gate.get(word).copied().unwrap_or(0);
-        let known = self.cluster.known();
-        let tenant = known.catalog.tenants.get(&tenant).ok_or(dnc_reports::Error::NotReady)?;
-        let is_theirs = |registry: &&Registry| match (registry.owner, &tenant.terms.holds) {
+        let (last_day, mut total) = (today(), Counts::default());
+        let since = last_day.saturating_sub(Span::new().days(days - 1)).to_string();
+        let period = Period::parse(&since, &last_day.to_string())?;
+        let daily_counts = self.reports.counts(ReportScope::Tenant(tenant), period, self.reports.deadline()).await?;
+        daily_counts.values().for_each(|day| total.add(day));
+        let count = |key: &str| total.gate.get(key).copied().unwrap_or(0);
+        let snapshot = self.cluster.snapshot();
+        let tenant = snapshot.catalog.tenants.get(&tenant).ok_or(dnc_reports::Error::NotReady)?;
+        let applies_to_tenant = |registry: &&Registry| match (registry.owner, &tenant.terms.subscriptions) {
             (Some(owner), _) => owner == tenant.id,
-            (None, Holds::Everything) => true,
-            (None, Holds::These(held)) => held.contains_key(&registry.id) || tenant.rollout.contains_key(&registry.id),
+            (None, Subscriptions::Everything) => true,
+            (None, Subscriptions::These(subscribed)) => {
+                subscribed.contains_key(&registry.id) || tenant.rollout.contains_key(&registry.id)
+            }
         };
         let lists =
-            known.catalog.registries.values().filter(|registry| can_roll_out(registry.kind) && !registry.retired);
-        let registries = lists.filter(is_theirs).map(|registry| v1::RegistryRollout {
+            snapshot.catalog.registries.values().filter(|registry| can_roll_out(registry.kind) && !registry.retired);
+        let registries = lists.filter(applies_to_tenant).map(|registry| v1::RegistryRollout {
             registry: registry.name.clone(),
-            stage: word(tenant.rollout.get(&registry.id).copied()),
-            let_pass: count(&Passage::counter_of(registry.id)),
+            stage: stage_name(tenant.rollout.get(&registry.id).copied()),
+            let_pass: count(&GateOutcome::rollout_counter_key(registry.id)),
         });
-        let [clear, stopped, let_pass] =
-            [Passage::Clear, Passage::Stopped, Passage::LetPass(Vec::new())].map(|passage| count(passage.as_str()));
+        let [clear, denied, allowed_by_rollout] =
+            [GateOutcome::Clear, GateOutcome::Denied, GateOutcome::AllowedByRollout(Vec::new())]
+                .map(|outcome| count(outcome.as_str()));
         Ok(v1::Rollout {
             tenant: tenant.name.clone(),
             since,
             clear,
-            stopped,
-            let_pass,
+            stopped: denied,
+            let_pass: allowed_by_rollout,
             registries: registries.collect(),
         })
     }
@@ -91,23 +95,23 @@ impl Rollouts {
 // === impl Failure for Error ===
 
 impl Failure for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FailureKind {
         match self {
-            Error::Invalid(_) => Kind::Invalid,
-            Error::Report(why) => why.kind(),
+            Error::Invalid(_) => FailureKind::Invalid,
+            Error::Report(error) => error.kind(),
         }
     }
 
-    fn invalid(&self) -> Option<&Invalid> {
-        if let Error::Invalid(why) = self { Some(why) } else { None }
+    fn invalid_field(&self) -> Option<&InvalidField> {
+        if let Error::Invalid(error) = self { Some(error) } else { None }
     }
 }
 
 impl Diagnose for Error {
     fn reason(&self) -> Reason {
         match self {
-            Self::Invalid(why) => why.reason(),
-            Self::Report(why) => why.reason(),
+            Self::Invalid(error) => error.reason(),
+            Self::Report(error) => error.reason(),
         }
     }
 }

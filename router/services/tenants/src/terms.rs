@@ -1,105 +1,118 @@
-//! Reads a tenant's subscriptions and requirements from a request.
+//! Parses a tenant's list terms from a request: its registry subscriptions (`holds` in the API) and its required
+//! coverage.
 
 use std::collections::BTreeMap;
 
 use dnc_core::catalog::Catalog;
-use dnc_core::failure::Invalid;
+use dnc_core::failure::InvalidField;
 use dnc_core::ids::RegistryId;
 use dnc_core::place::Regions;
-use dnc_core::tenant::{AreaSet, Holds, Requires, Terms};
+use dnc_core::tenant::{AreaSet, ListTerms, RequiredCoverage, Subscriptions};
 use dnc_proto::v1;
 
-/// The terms with the parts that are given replaced.
-pub fn read(
+/// Returns `base` with its subscriptions and requirements replaced by those given.
+pub fn parse(
     catalog: &Catalog,
-    base: &Terms,
-    holds: Option<&v1::Holds>,
+    base: &ListTerms,
+    subscriptions: Option<&v1::Holds>,
     requires: Option<&v1::Requires>,
-) -> Result<Terms, Invalid> {
-    Ok(Terms {
-        holds: match holds {
-            None => still_there(&base.holds, catalog),
-            Some(v1::Holds { everything: true, registries }) if registries.is_empty() => Holds::Everything,
+) -> Result<ListTerms, InvalidField> {
+    Ok(ListTerms {
+        subscriptions: match subscriptions {
+            None => without_retired(&base.subscriptions, catalog),
+            Some(v1::Holds { everything: true, registries }) if registries.is_empty() => Subscriptions::Everything,
             Some(v1::Holds { everything: true, .. }) => {
-                return Err(Invalid::new("holds", "must be either everything or a list of registries, not both"));
+                return Err(InvalidField::new("holds", "must be either everything or a list of registries, not both"));
             }
-            Some(holds) => Holds::These(areas("holds", catalog, &holds.registries, true)?),
+            Some(subscriptions) => {
+                Subscriptions::These(parse_registry_areas("holds", catalog, &subscriptions.registries, true)?)
+            }
         },
         requires: match requires {
             None => base.requires.clone(),
-            Some(requires) => Requires {
+            Some(requires) => RequiredCoverage {
                 federal: requires.federal.unwrap_or(base.requires.federal),
-                registries: areas("requires", catalog, &requires.registries, false)?,
+                registries: parse_registry_areas("requires", catalog, &requires.registries, false)?,
             },
         },
     })
 }
 
 /// The subscriptions without retired registries, which serve no checks and cannot be subscribed to again.
-fn still_there(holds: &Holds, catalog: &Catalog) -> Holds {
-    let Holds::These(registries) = holds else {
-        return holds.clone();
+fn without_retired(subscriptions: &Subscriptions, catalog: &Catalog) -> Subscriptions {
+    let Subscriptions::These(registries) = subscriptions else {
+        return subscriptions.clone();
     };
-    let is_there = |id: &RegistryId| catalog.registries.get(id).is_some_and(|registry| !registry.retired);
-    Holds::These(registries.iter().filter(|(id, _)| is_there(id)).map(|(id, areas)| (*id, areas.clone())).collect())
+    let is_active = |id: &RegistryId| catalog.registries.get(id).is_some_and(|registry| !registry.retired);
+    Subscriptions::These(
+        registries.iter().filter(|(id, _)| is_active(id)).map(|(id, areas)| (*id, areas.clone())).collect(),
+    )
 }
 
-/// What is held by one or by the other.
-pub fn both(one: Holds, other: Holds) -> Holds {
-    let (Holds::These(mut registries), Holds::These(others)) = (one, other) else {
-        return Holds::Everything;
+/// Returns the union of two sets of subscriptions.
+pub fn merge(one: Subscriptions, other: Subscriptions) -> Subscriptions {
+    let (Subscriptions::These(mut registries), Subscriptions::These(others)) = (one, other) else {
+        return Subscriptions::Everything;
     };
-    for (id, more) in others {
-        match (registries.get_mut(&id), more) {
-            (Some(AreaSet::These(areas)), AreaSet::These(more)) => areas.extend(more),
+    for (id, added) in others {
+        match (registries.get_mut(&id), added) {
+            (Some(AreaSet::These(areas)), AreaSet::These(added)) => areas.extend(added),
             (Some(AreaSet::All), _) => {}
-            (_, more) => _ = registries.insert(id, more),
+            (_, added) => _ = registries.insert(id, added),
         }
     }
-    Holds::These(registries)
+    Subscriptions::These(registries)
 }
 
-/// Takes registries away from what is held.
-pub fn drop_held(holds: &mut Holds, catalog: &Catalog, names: &[String]) -> Result<(), Invalid> {
+/// Removes the named registries from `subscriptions`.
+pub fn unsubscribe(subscriptions: &mut Subscriptions, catalog: &Catalog, names: &[String]) -> Result<(), InvalidField> {
     for name in names {
         let registry = catalog.registry_named(name);
-        let registry = registry.ok_or_else(|| Invalid::new("drops", format!("there is no registry {name:?}")))?;
-        match holds {
-            Holds::Everything => {
-                let why = "the tenant is subscribed to all registries; set the registries that it should keep instead";
-                return Err(Invalid::new("drops", why));
+        let registry = registry.ok_or_else(|| InvalidField::new("drops", format!("there is no registry {name:?}")))?;
+        match subscriptions {
+            Subscriptions::Everything => {
+                let reason =
+                    "the tenant is subscribed to all registries; set the registries that it should keep instead";
+                return Err(InvalidField::new("drops", reason));
             }
-            Holds::These(registries) => _ = registries.remove(&registry.id),
+            Subscriptions::These(registries) => _ = registries.remove(&registry.id),
         }
     }
     Ok(())
 }
 
-/// Registries by their ids, each with its areas. A registry's own country or state is all of it, if `whole`; or else the areas
-/// that are known to lie there, so that nothing is required of it elsewhere.
-fn areas(
+/// Resolves registry names to IDs, each with its area codes.
+///
+/// With `jurisdiction_means_all`, naming a registry's own country or state selects the whole registry. Otherwise, it
+/// selects only the area codes known to be there, so that no coverage is required elsewhere.
+fn parse_registry_areas(
     field: &'static str,
     catalog: &Catalog,
-    given: &[v1::RegistryAreas],
-    whole: bool,
-) -> Result<BTreeMap<RegistryId, AreaSet>, Invalid> {
-    let mut found = BTreeMap::new();
-    for (given, at) in given.iter().zip(1..) {
-        let bad = |what: &str| Invalid::new(field, format!("registry no. {at} {what}"));
-        let registry = catalog.registry_named(&given.registry).ok_or_else(|| bad("does not exist"))?;
-        let areas = match (given.all, given.areas.as_slice()) {
+    input: &[v1::RegistryAreas],
+    jurisdiction_means_all: bool,
+) -> Result<BTreeMap<RegistryId, AreaSet>, InvalidField> {
+    let mut by_registry = BTreeMap::new();
+    for (input, position) in input.iter().zip(1..) {
+        let invalid = |problem: &str| InvalidField::new(field, format!("registry no. {position} {problem}"));
+        let registry = catalog.registry_named(&input.registry).ok_or_else(|| invalid("does not exist"))?;
+        let areas = match (input.all, input.areas.as_slice()) {
             (true, []) => AreaSet::All,
-            (true, _) | (false, []) => return Err(bad("must have either all area codes or a list of area codes")),
+            (true, _) | (false, []) => return Err(invalid("must have either all area codes or a list of area codes")),
             (false, areas) => {
-                let regions = Regions::read(areas, registry.kind, &registry.settings);
-                let regions = regions
-                    .map_err(|why| bad(&format!("has an invalid area code: {why}")).with_code("invalid_area"))?;
-                if whole && regions.whole { AreaSet::All } else { AreaSet::These(regions.areas) }
+                let regions = Regions::parse(areas, registry.kind, &registry.settings);
+                let regions = regions.map_err(|reason| {
+                    invalid(&format!("has an invalid area code: {reason}")).with_code("invalid_area")
+                })?;
+                if jurisdiction_means_all && regions.whole_jurisdiction {
+                    AreaSet::All
+                } else {
+                    AreaSet::These(regions.areas)
+                }
             }
         };
-        if found.insert(registry.id, areas).is_some() {
-            return Err(bad("is listed twice"));
+        if by_registry.insert(registry.id, areas).is_some() {
+            return Err(invalid("is listed twice"));
         }
     }
-    Ok(found)
+    Ok(by_registry)
 }

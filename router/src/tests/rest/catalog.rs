@@ -23,29 +23,29 @@ fn put(path: &str, content: &Value) -> Request<Body> {
     with_method(Method::PUT, path, content)
 }
 
-fn of(tenant: &str, mut request: Request<Body>) -> Request<Body> {
+fn as_tenant(tenant: &str, mut request: Request<Body>) -> Request<Body> {
     request.headers_mut().insert("x-dnc-tenant", tenant.parse().expect("a header"));
     request
 }
 
 #[tokio::test]
-async fn a_registry_has_this_form() {
-    let fake = Fake::founded();
-    let asked = json!({"name": "tx", "type": "state", "jurisdiction": "TX"});
-    let mut made = expect(&fake, post(REGISTRIES, &asked), StatusCode::CREATED).await;
-    let uncovered = made["uncovered"].take();
+async fn registry_json_shape() {
+    let fake = FakeCluster::bootstrapped();
+    let payload = json!({"name": "tx", "type": "state", "jurisdiction": "TX"});
+    let mut created = expect(&fake, post(REGISTRIES, &payload), StatusCode::CREATED).await;
+    let uncovered = created["uncovered"].take();
     assert!(uncovered.as_array().expect("a list").contains(&json!("214")), "{uncovered}");
-    made["uncovered"] = json!("all of Texas");
-    let note = made["notes"][0].take();
+    created["uncovered"] = json!("all of Texas");
+    let note = created["notes"][0].take();
     assert!(note.as_str().expect("text").contains("until registry tx covers them"), "{note}");
-    made["notes"] = json!(["what to do"]);
-    let diagnostics = made.as_object_mut().and_then(|fields| fields.remove("diagnostics")).expect("diagnostics");
+    created["notes"] = json!(["what to do"]);
+    let diagnostics = created.as_object_mut().and_then(|fields| fields.remove("diagnostics")).expect("diagnostics");
     assert_eq!(diagnostics[0]["code"], "coverage_gap");
     assert_eq!(diagnostics[0]["params"], json!({"registry": "tx", "areas": uncovered}));
-    let created: jiff::Timestamp = made["created_at"].take().as_str().expect("text").parse().expect("RFC 3339");
-    assert!(created.as_second() > 0);
+    let created_at: jiff::Timestamp = created["created_at"].take().as_str().expect("text").parse().expect("RFC 3339");
+    assert!(created_at.as_second() > 0);
     assert_eq!(
-        made,
+        created,
         json!({
             "id": 3,
             "name": "tx",
@@ -94,18 +94,18 @@ async fn a_registry_has_this_form() {
 }
 
 #[tokio::test]
-async fn registries_are_listed_and_found_by_name_and_number() {
-    let fake = Fake::founded();
-    let asked = json!({"name": "tx", "type": "state"});
-    let made = expect(&fake, post(REGISTRIES, &asked), StatusCode::CREATED).await;
+async fn registries_are_listed_and_fetched_by_name_or_id() {
+    let fake = FakeCluster::bootstrapped();
+    let payload = json!({"name": "tx", "type": "state"});
+    let created = expect(&fake, post(REGISTRIES, &payload), StatusCode::CREATED).await;
     let listed = expect(&fake, get(REGISTRIES), StatusCode::OK).await;
     let names: Vec<_> =
         listed["registries"].as_array().expect("a list").iter().map(|registry| registry["name"].clone()).collect();
     assert_eq!(json!(names), json!(["federal", "internal", "tx"]));
     assert!(listed["revision"].is_u64());
-    for named in ["tx", "3"] {
-        let path = format!("{REGISTRIES}/{named}");
-        assert_eq!(expect(&fake, get(&path), StatusCode::OK).await, made);
+    for name_or_id in ["tx", "3"] {
+        let path = format!("{REGISTRIES}/{name_or_id}");
+        assert_eq!(expect(&fake, get(&path), StatusCode::OK).await, created);
         let versions = expect(&fake, get(&format!("{path}/versions")), StatusCode::OK).await;
         assert_eq!(versions, json!({"registry": "tx", "versions": []}));
     }
@@ -114,8 +114,8 @@ async fn registries_are_listed_and_found_by_name_and_number() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_registry_that_cannot_be_is_a_problem_that_points_at_the_field() {
-    let fake = Fake::founded();
+async fn invalid_registry_error_points_at_the_field() {
+    let fake = FakeCluster::bootstrapped();
     expect_problem(&fake, get(&format!("{REGISTRIES}/nowhere")), StatusCode::NOT_FOUND).await;
     for (body, pointer) in [
         (json!({"name": "Tx", "type": "state"}), "#/name"),
@@ -135,22 +135,22 @@ async fn a_registry_that_cannot_be_is_a_problem_that_points_at_the_field() {
 
 #[tokio::test]
 async fn a_registry_is_patched_put_and_retired() {
-    let fake = Fake::founded();
-    let asked = json!({"name": "tx", "type": "state", "jurisdiction": "TX", "url": "https://a.example/tx"});
-    let made = expect(&fake, post(REGISTRIES, &asked), StatusCode::CREATED).await;
-    assert_eq!(made["schedule"], json!({"cron": "0 3 * * *", "time_zone": "America/Chicago"}));
+    let fake = FakeCluster::bootstrapped();
+    let payload = json!({"name": "tx", "type": "state", "jurisdiction": "TX", "url": "https://a.example/tx"});
+    let created = expect(&fake, post(REGISTRIES, &payload), StatusCode::CREATED).await;
+    assert_eq!(created["schedule"], json!({"cron": "0 3 * * *", "time_zone": "America/Chicago"}));
     let path = format!("{REGISTRIES}/tx");
-    let change = json!({"edition": made["edition"], "guard": {"shrink_percent": null}, "enabled": false});
+    let change = json!({"edition": created["edition"], "guard": {"shrink_percent": null}, "enabled": false});
     let patched = expect(&fake, patch(&path, &change), StatusCode::OK).await;
     assert_eq!(patched["guard"], json!({"shrink_percent": null, "growth_percent": 100}));
     assert_eq!((&patched["state"], &patched["edition"]), (&json!("inactive"), &json!(2)));
-    assert_eq!(patched["url"], made["url"]);
-    let late = json!({"edition": made["edition"], "max_age_days": 7});
-    let problem = expect_problem(&fake, patch(&path, &late), StatusCode::CONFLICT).await;
+    assert_eq!(patched["url"], created["url"]);
+    let stale_patch = json!({"edition": created["edition"], "max_age_days": 7});
+    let problem = expect_problem(&fake, patch(&path, &stale_patch), StatusCode::CONFLICT).await;
     assert_eq!(problem["type"], "urn:dnc:problem:overtaken");
-    let whole = expect(&fake, put(&path, &json!({"max_age_days": 7})), StatusCode::OK).await;
-    assert_eq!((&whole["max_age_days"], &whole["url"]), (&json!(7), &Value::Null));
-    assert_eq!((&whole["enabled"], &whole["schedule"]), (&json!(true), &Value::Null));
+    let replaced = expect(&fake, put(&path, &json!({"max_age_days": 7})), StatusCode::OK).await;
+    assert_eq!((&replaced["max_age_days"], &replaced["url"]), (&json!(7), &Value::Null));
+    assert_eq!((&replaced["enabled"], &replaced["schedule"]), (&json!(true), &Value::Null));
     let problem = expect_problem(&fake, patch(&path, &json!({"type": "federal"})), StatusCode::BAD_REQUEST).await;
     assert_eq!(problem["errors"][0]["pointer"], "#/type");
     let retired = expect(&fake, delete(&path), StatusCode::OK).await;
@@ -159,14 +159,14 @@ async fn a_registry_is_patched_put_and_retired() {
 }
 
 #[tokio::test]
-async fn a_tenant_is_made_shown_and_changed() {
-    let fake = Fake::founded();
-    let asked = json!({
+async fn tenant_is_created_fetched_and_updated() {
+    let fake = FakeCluster::bootstrapped();
+    let payload = json!({
         "name": "acme",
         "holds": {"federal": ["201", "+65"]},
         "requires": {"registries": {"federal": "all"}},
     });
-    let made = expect(&fake, post(TENANTS, &asked), StatusCode::CREATED).await;
+    let created = expect(&fake, post(TENANTS, &payload), StatusCode::CREATED).await;
     let expected = json!({
         "id": 2,
         "name": "acme",
@@ -174,13 +174,13 @@ async fn a_tenant_is_made_shown_and_changed() {
         "requires": {"federal": true, "registries": {"federal": "all"}},
         "edition": 1,
     });
-    assert_eq!(made, expected);
+    assert_eq!(created, expected);
     let path = format!("{TENANTS}/acme");
-    assert_eq!(expect(&fake, get(&path), StatusCode::OK).await, made);
+    assert_eq!(expect(&fake, get(&path), StatusCode::OK).await, created);
     let change = json!({"edition": 1, "holds": "everything"});
     let changed = expect(&fake, patch(&path, &change), StatusCode::OK).await;
     assert_eq!((&changed["holds"], &changed["edition"]), (&json!("everything"), &json!(2)));
-    assert_eq!(changed["requires"], made["requires"]);
+    assert_eq!(changed["requires"], created["requires"]);
     let listed = expect(&fake, get(TENANTS), StatusCode::OK).await;
     assert_eq!(listed["tenants"][0]["name"], "default");
     assert_eq!(listed["tenants"][1], changed);
@@ -188,8 +188,8 @@ async fn a_tenant_is_made_shown_and_changed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_tenant_that_cannot_be_is_a_problem() {
-    let fake = Fake::founded();
+async fn invalid_tenant_is_rejected() {
+    let fake = FakeCluster::bootstrapped();
     let status = StatusCode::BAD_REQUEST;
     for body in [
         json!({"name": "A"}),
@@ -205,19 +205,19 @@ async fn a_tenant_that_cannot_be_is_a_problem() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_rule_is_added_listed_and_removed_by_its_tenant_alone() {
-    let fake = Fake::founded();
+async fn only_its_tenant_can_list_and_remove_a_rule() {
+    let fake = FakeCluster::bootstrapped();
     expect(&fake, post(TENANTS, &json!({"name": "acme"})), StatusCode::CREATED).await;
     let id = Uuid::now_v7();
-    let asked = json!({
+    let payload = json!({
         "type": "prefix",
         "pattern": "201555",
         "description": "a hospital",
         "author": "me",
         "request_id": id.to_string(),
     });
-    let mut added = expect(&fake, of("acme", post(RULES, &asked)), StatusCode::CREATED).await;
-    let again = expect(&fake, of("acme", post(RULES, &asked)), StatusCode::CREATED).await;
+    let mut added = expect(&fake, as_tenant("acme", post(RULES, &payload)), StatusCode::CREATED).await;
+    let again = expect(&fake, as_tenant("acme", post(RULES, &payload)), StatusCode::CREATED).await;
     assert_eq!(added, again);
     assert!(added["created_at"].take().is_string());
     assert_eq!(
@@ -235,21 +235,21 @@ async fn a_rule_is_added_listed_and_removed_by_its_tenant_alone() {
         })
     );
     let path = format!("{RULES}/{id}");
-    let listed = expect(&fake, of("acme", get(RULES)), StatusCode::OK).await;
+    let listed = expect(&fake, as_tenant("acme", get(RULES)), StatusCode::OK).await;
     assert_eq!(listed["rules"].as_array().map(Vec::len), Some(1));
     let others = expect(&fake, get(&format!("{RULES}?type=prefix")), StatusCode::OK).await;
     assert_eq!(others["rules"], json!([]));
     expect_problem(&fake, get(&path), StatusCode::NOT_FOUND).await;
     expect_problem(&fake, delete(&path), StatusCode::NOT_FOUND).await;
-    expect_problem(&fake, of("nobody", get(RULES)), StatusCode::NOT_FOUND).await;
-    let removed = expect(&fake, of("acme", delete(&path)), StatusCode::OK).await;
+    expect_problem(&fake, as_tenant("nobody", get(RULES)), StatusCode::NOT_FOUND).await;
+    let removed = expect(&fake, as_tenant("acme", delete(&path)), StatusCode::OK).await;
     assert_eq!(removed["id"], id.simple().to_string());
-    expect_problem(&fake, of("acme", delete(&path)), StatusCode::NOT_FOUND).await;
+    expect_problem(&fake, as_tenant("acme", delete(&path)), StatusCode::NOT_FOUND).await;
 }
 
 #[tokio::test]
-async fn a_rule_that_cannot_be_is_a_problem() {
-    let fake = Fake::founded();
+async fn invalid_or_unconfirmed_rule_returns_a_problem() {
+    let fake = FakeCluster::bootstrapped();
     for (body, pointer) in [
         (json!({"type": "area", "pattern": "201"}), "#/type"),
         (json!({"type": "regex", "pattern": "("}), "#/pattern"),
@@ -261,8 +261,8 @@ async fn a_rule_that_cannot_be_is_a_problem() {
     expect_problem(&fake, get(&format!("{RULES}?type=area")), StatusCode::BAD_REQUEST).await;
     expect_problem(&fake, delete(&format!("{RULES}/7")), StatusCode::BAD_REQUEST).await;
     fake.lose_barriers();
-    let asked = json!({"type": "area_code", "pattern": "201"});
-    let problem = expect_problem(&fake, post(RULES, &asked), StatusCode::SERVICE_UNAVAILABLE).await;
+    let payload = json!({"type": "area_code", "pattern": "201"});
+    let problem = expect_problem(&fake, post(RULES, &payload), StatusCode::SERVICE_UNAVAILABLE).await;
     let detail = problem["detail"].as_str().expect("text");
     assert!(detail.contains("decided") && detail.contains("request_id"), "{detail}");
 }

@@ -1,15 +1,15 @@
-//! The document and its page, as they are served.
+//! Tests of the served OpenAPI document and its documentation page.
 
 use axum::body::Body;
 use axum::body::to_bytes;
 use axum::http::{Method, Request, StatusCode};
-use dnc_cluster::testing::Fake;
+use dnc_cluster::testing::FakeCluster;
 
 use super::{body, expect, get, send};
 
 #[tokio::test]
-async fn the_document_and_its_page_are_served_and_load_nothing_from_elsewhere() {
-    let fake = Fake::founded();
+async fn document_and_page_are_served_without_external_resources() {
+    let fake = FakeCluster::bootstrapped();
     let document = expect(&fake, get("/api/v1/openapi.json"), StatusCode::OK).await;
     assert_eq!(document["paths"]["/api/v1/dnc/check/{phone}"]["get"]["operationId"], "check_by_path");
     let page = send(&fake, get("/api/v1/docs")).await;
@@ -22,7 +22,7 @@ async fn the_document_and_its_page_are_served_and_load_nothing_from_elsewhere() 
 
 #[tokio::test]
 async fn the_openapi_reference_is_current() {
-    let mut document = expect(&Fake::founded(), get("/api/v1/openapi.json"), StatusCode::OK).await;
+    let mut document = expect(&FakeCluster::bootstrapped(), get("/api/v1/openapi.json"), StatusCode::OK).await;
     document["components"]["schemas"]["BulkCheck"]["properties"]["phone_numbers"]["maxItems"] =
         crate::Options::default().max_bulk_rest.into();
     expect_test::expect_file![concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/openapi.json")]
@@ -31,13 +31,13 @@ async fn the_openapi_reference_is_current() {
 
 #[tokio::test(start_paused = true)]
 async fn every_operation_of_the_document_is_served() {
-    let fake = Fake::founded();
+    let fake = FakeCluster::bootstrapped();
     let document = expect(&fake, get("/api/v1/openapi.json"), StatusCode::OK).await;
     for (path, item) in document["paths"].as_object().expect("paths") {
-        let there = path.replace("{phone}", "2015550100").replace(['{', '}'], "");
+        let concrete_path = path.replace("{phone}", "2015550100").replace(['{', '}'], "");
         for method in item.as_object().expect("operations").keys() {
             let method = Method::from_bytes(method.to_uppercase().as_bytes()).expect("a method");
-            let request = Request::builder().method(method.clone()).uri(&there).body(Body::empty());
+            let request = Request::builder().method(method.clone()).uri(&concrete_path).body(Body::empty());
             let response = send(&fake, request.expect("a request")).await;
             assert_ne!(response.status(), StatusCode::METHOD_NOT_ALLOWED, "{method} {path}");
             if response.status() == StatusCode::NOT_FOUND {

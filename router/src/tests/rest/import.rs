@@ -1,8 +1,8 @@
-//! Loads and versions over REST.
+//! List imports and versions over REST.
 
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
-use dnc_cluster::testing::Fake;
+use dnc_cluster::testing::FakeCluster;
 use futures::stream;
 use prost::bytes::Bytes;
 
@@ -10,109 +10,111 @@ use super::{body, expect, expect_problem, get, post_text, send};
 
 const FILE: &str = "2026-11-9_201_x.txt";
 
-fn path(more: &str) -> String {
-    let yesterday = dnc_clock::today().yesterday().expect("there is one");
-    format!("/api/v1/dnc/import?registry=federal&list_date={yesterday}{more}")
+fn path(extra_query: &str) -> String {
+    let yesterday = dnc_clock::today().yesterday().expect("a valid date");
+    format!("/api/v1/dnc/import?registry=federal&list_date={yesterday}{extra_query}")
 }
 
-fn raw(content: impl Into<Body>, more: &str) -> Request<Body> {
-    post_text(&path(&format!("&file_name={FILE}{more}")), "application/octet-stream", content)
+fn raw_upload(content: impl Into<Body>, extra_query: &str) -> Request<Body> {
+    post_text(&path(&format!("&file_name={FILE}{extra_query}")), "application/octet-stream", content)
 }
 
-fn active(fake: &Fake) -> usize {
+fn active_count(fake: &FakeCluster) -> usize {
     fake.numbers("federal").len()
 }
 
 #[tokio::test]
-async fn a_body_is_a_file_and_the_answer_says_what_it_changed() {
-    let fake = Fake::founded();
-    // Larger than other bodies may be. From 1,000 numbers, a load reads the previous blocks, which the fake does not keep.
+async fn raw_body_is_imported_and_changes_are_reported() {
+    let fake = FakeCluster::bootstrapped();
+    // Larger than the limit for other bodies, but under 1,000 numbers: from that size, an import reads the previous
+    // blocks, which the fake cluster does not store.
     let list: String = (0..900).map(|line| format!("201,555{line:04}\n")).collect();
-    let shown = expect(&fake, raw(list, ""), StatusCode::OK).await;
-    assert_eq!((shown["added"].as_u64(), shown["kind"].as_str()), (Some(900), Some("full")));
-    assert_eq!(shown["files"][0]["name"], FILE);
-    assert_eq!(active(&fake), 900);
-    let shown = expect(&fake, raw("201,5550100\n", "&dry_run=true"), StatusCode::OK).await;
-    assert_eq!((shown["dry_run"].as_bool(), shown["beyond_guard"].as_bool()), (Some(true), Some(true)));
-    assert!(shown.get("added").is_none() && shown.get("version").is_none());
-    assert_eq!(active(&fake), 900);
+    let result = expect(&fake, raw_upload(list, ""), StatusCode::OK).await;
+    assert_eq!((result["added"].as_u64(), result["kind"].as_str()), (Some(900), Some("full")));
+    assert_eq!(result["files"][0]["name"], FILE);
+    assert_eq!(active_count(&fake), 900);
+    let result = expect(&fake, raw_upload("201,5550100\n", "&dry_run=true"), StatusCode::OK).await;
+    assert_eq!((result["dry_run"].as_bool(), result["beyond_guard"].as_bool()), (Some(true), Some(true)));
+    assert!(result.get("added").is_none() && result.get("version").is_none());
+    assert_eq!(active_count(&fake), 900);
 }
 
 #[tokio::test]
-async fn lines_that_cannot_be_read_come_back_when_they_are_asked_for() {
-    let fake = Fake::founded();
+async fn rejected_lines_are_returned_on_request() {
+    let fake = FakeCluster::bootstrapped();
     let list = "201,5550100\n201,555x\n";
-    expect_problem(&fake, raw(list, "&rejects=true"), StatusCode::BAD_REQUEST).await;
-    let shown = expect(&fake, raw(list, "&rejects=true&dry_run=true&max_bad_lines=4294967295"), StatusCode::OK).await;
-    assert_eq!(shown["rejects"], "phone_number,rejected_because\n\"201,555x\",not a number\n");
-    let shown = expect(&fake, raw(list, "&dry_run=true&max_bad_lines=1"), StatusCode::OK).await;
-    assert!(shown.get("rejects").is_none());
+    expect_problem(&fake, raw_upload(list, "&rejects=true"), StatusCode::BAD_REQUEST).await;
+    let result =
+        expect(&fake, raw_upload(list, "&rejects=true&dry_run=true&max_bad_lines=4294967295"), StatusCode::OK).await;
+    assert_eq!(result["rejects"], "phone_number,rejected_because\n\"201,555x\",not a number\n");
+    let result = expect(&fake, raw_upload(list, "&dry_run=true&max_bad_lines=1"), StatusCode::OK).await;
+    assert!(result.get("rejects").is_none());
 }
 
 #[tokio::test]
 async fn a_form_can_have_several_files() {
-    let fake = Fake::founded();
+    let fake = FakeCluster::bootstrapped();
     let form = format!(
         "--x\r\ncontent-disposition: form-data; name=\"a\"; filename=\"{FILE}\"\r\n\r\n201,5550100\n\r\n\
          --x\r\ncontent-disposition: form-data; name=\"b\"; filename=\"2026-11-9_818_x.txt\"\r\n\r\n818,5550100\n\r\n"
     );
     let media_type = "multipart/form-data; boundary=x";
-    let cut_off = post_text(&path(""), media_type, form.clone());
-    expect_problem(&fake, cut_off, StatusCode::BAD_REQUEST).await;
-    assert_eq!(active(&fake), 0, "a form that breaks off changes nothing");
-    let whole = post_text(&path(""), media_type, form.clone() + "--x--\r\n");
-    let shown = expect(&fake, whole, StatusCode::OK).await;
-    assert_eq!(shown["files"].as_array().map(Vec::len), Some(2));
-    assert_eq!(active(&fake), 2);
+    let truncated = post_text(&path(""), media_type, form.clone());
+    expect_problem(&fake, truncated, StatusCode::BAD_REQUEST).await;
+    assert_eq!(active_count(&fake), 0, "a truncated form should change nothing");
+    let complete = post_text(&path(""), media_type, form.clone() + "--x--\r\n");
+    let result = expect(&fake, complete, StatusCode::OK).await;
+    assert_eq!(result["files"].as_array().map(Vec::len), Some(2));
+    assert_eq!(active_count(&fake), 2);
     let field = "--x\r\ncontent-disposition: form-data; name=\"registry\"\r\n\r\nfederal\r\n--x--\r\n";
     expect_problem(&fake, post_text(&path(""), media_type, field), StatusCode::BAD_REQUEST).await;
 }
 
 #[tokio::test]
-async fn a_body_that_breaks_off_changes_nothing() {
-    let fake = Fake::founded();
-    let pieces = [Ok(Bytes::from("201,5550100\n")), Err(std::io::Error::other("gone"))];
-    let broken = raw(Body::from_stream(stream::iter(pieces)), "");
+async fn truncated_body_changes_nothing() {
+    let fake = FakeCluster::bootstrapped();
+    let chunks = [Ok(Bytes::from("201,5550100\n")), Err(std::io::Error::other("gone"))];
+    let broken = raw_upload(Body::from_stream(stream::iter(chunks)), "");
     expect_problem(&fake, broken, StatusCode::BAD_REQUEST).await;
-    let mut short = raw("201,5550100\n", "");
+    let mut short = raw_upload("201,5550100\n", "");
     short.headers_mut().insert("content-length", "100".parse().expect("a number"));
     expect_problem(&fake, short, StatusCode::BAD_REQUEST).await;
-    assert_eq!(active(&fake), 0);
+    assert_eq!(active_count(&fake), 0);
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_import_may_take_longer_than_other_requests_and_its_caller_may_not_be_silent() {
-    let fake = Fake::founded();
-    let slow = stream::unfold(0, |at| async move {
+async fn slow_import_succeeds_but_idle_upload_times_out() {
+    let fake = FakeCluster::bootstrapped();
+    let slow = stream::unfold(0, |i| async move {
         tokio::time::sleep(std::time::Duration::from_secs(20)).await;
-        (at < 3).then(|| (Ok::<_, std::io::Error>(Bytes::from(format!("201,555010{at}\n"))), at + 1))
+        (i < 3).then(|| (Ok::<_, std::io::Error>(Bytes::from(format!("201,555010{i}\n"))), i + 1))
     });
-    expect(&fake, raw(Body::from_stream(slow), ""), StatusCode::OK).await;
-    assert_eq!(active(&fake), 3);
+    expect(&fake, raw_upload(Body::from_stream(slow), ""), StatusCode::OK).await;
+    assert_eq!(active_count(&fake), 3);
     let silent = stream::pending::<Result<Bytes, std::io::Error>>();
-    expect_problem(&fake, raw(Body::from_stream(silent), ""), StatusCode::BAD_REQUEST).await;
+    expect_problem(&fake, raw_upload(Body::from_stream(silent), ""), StatusCode::BAD_REQUEST).await;
 }
 
 #[tokio::test]
-async fn what_is_wrong_with_an_import_is_told_by_field_and_by_line() {
-    let fake = Fake::founded();
-    let problem = expect_problem(&fake, raw("201,5550100\n201,x\n", ""), StatusCode::BAD_REQUEST).await;
+async fn import_errors_identify_the_field_or_line() {
+    let fake = FakeCluster::bootstrapped();
+    let problem = expect_problem(&fake, raw_upload("201,5550100\n201,x\n", ""), StatusCode::BAD_REQUEST).await;
     assert_eq!((problem["bad_lines"][0]["line"].as_u64(), &problem["bad_lines"][0]["file"]), (Some(2), &FILE.into()));
-    let problem = expect_problem(&fake, raw("201,5550100\n", "&format=pdf"), StatusCode::BAD_REQUEST).await;
+    let problem = expect_problem(&fake, raw_upload("201,5550100\n", "&format=pdf"), StatusCode::BAD_REQUEST).await;
     assert_eq!(problem["errors"][0]["pointer"], "format");
     let unnamed = post_text(&path(""), "text/plain", "201,5550100\n");
     expect_problem(&fake, unnamed, StatusCode::BAD_REQUEST).await;
-    let nowhere = post_text("/api/v1/dnc/import?registry=none&file_name=x.txt", "text/plain", "201,5550100\n");
-    expect_problem(&fake, nowhere, StatusCode::NOT_FOUND).await;
+    let unknown_registry = post_text("/api/v1/dnc/import?registry=none&file_name=x.txt", "text/plain", "201,5550100\n");
+    expect_problem(&fake, unknown_registry, StatusCode::NOT_FOUND).await;
 }
 
 #[tokio::test]
-async fn held_versions_are_named_activated_and_rolled_back() {
-    let fake = Fake::founded();
+async fn version_held_for_review_can_be_activated_and_rolled_back() {
+    let fake = FakeCluster::bootstrapped();
     let list: String = (0..200).map(|line| format!("201,555{line:04}\n")).collect();
-    let first = expect(&fake, raw(list, ""), StatusCode::OK).await;
-    let problem = expect_problem(&fake, raw("201,5550100\n", ""), StatusCode::CONFLICT).await;
-    let held = problem["held_version"].as_u64().expect("named");
+    let first = expect(&fake, raw_upload(list, ""), StatusCode::OK).await;
+    let problem = expect_problem(&fake, raw_upload("201,5550100\n", ""), StatusCode::CONFLICT).await;
+    let held = problem["held_version"].as_u64().expect("a held version");
     assert_eq!(
         (problem["stopped"][0]["area"].as_str(), problem["stopped"][0]["after"].as_u64()),
         (Some("201"), Some(1))
@@ -122,16 +124,16 @@ async fn held_versions_are_named_activated_and_rolled_back() {
         post_text(&path, "text/plain", "")
     };
     expect_problem(&fake, activate(""), StatusCode::CONFLICT).await;
-    let done = expect(&fake, activate("?force=true"), StatusCode::OK).await;
-    assert_eq!((done["version"].as_u64(), &done["before"]), (Some(held), &first["version"]));
-    assert_eq!(active(&fake), 1);
-    let back = post_text(&format!("/api/v1/dnc/registries/federal/rollback?from={held}"), "text/plain", "");
-    let done = expect(&fake, back, StatusCode::OK).await;
-    assert_eq!(done["version"], first["version"]);
-    assert_eq!(active(&fake), 200);
-    let id = fake.known().catalog.registry_named("federal").expect("founded").id;
-    let shown = expect(&fake, get(&format!("/api/v1/dnc/registries/{id}/versions")), StatusCode::OK).await;
-    let active: Vec<_> = shown["versions"].as_array().expect("a list").iter().map(|v| v["active"].clone()).collect();
+    let result = expect(&fake, activate("?force=true"), StatusCode::OK).await;
+    assert_eq!((result["version"].as_u64(), &result["before"]), (Some(held), &first["version"]));
+    assert_eq!(active_count(&fake), 1);
+    let rollback = post_text(&format!("/api/v1/dnc/registries/federal/rollback?from={held}"), "text/plain", "");
+    let result = expect(&fake, rollback, StatusCode::OK).await;
+    assert_eq!(result["version"], first["version"]);
+    assert_eq!(active_count(&fake), 200);
+    let id = fake.snapshot().catalog.registry_named("federal").expect("created at bootstrap").id;
+    let result = expect(&fake, get(&format!("/api/v1/dnc/registries/{id}/versions")), StatusCode::OK).await;
+    let active: Vec<_> = result["versions"].as_array().expect("a list").iter().map(|v| v["active"].clone()).collect();
     assert_eq!(active, [false, true]);
     let response = send(&fake, get("/api/v1/dnc/registries/none/versions")).await;
     assert_eq!(response.status(), StatusCode::NOT_FOUND);

@@ -1,4 +1,5 @@
-//! REST against a cluster that answers on demand: names and shapes of the JSON, and a problem for each bad request.
+//! Tests of the REST API against an in-memory cluster: JSON field names and shapes, and the RFC 9457 problem for each
+//! bad request.
 
 mod browser;
 mod catalog;
@@ -14,7 +15,7 @@ use std::sync::Arc;
 
 use axum::body::{Body, to_bytes};
 use axum::http::{HeaderValue, Method, Request, Response, StatusCode};
-use dnc_cluster::testing::{Fake, Written, clear, listed, number};
+use dnc_cluster::testing::{FakeCluster, WriteMode, clear, listed, number};
 use dnc_proto::TENANT_KEY;
 use dnc_server::rest::App;
 use serde_json::{Value, json};
@@ -23,13 +24,13 @@ use uuid::Uuid;
 use crate::options::Options;
 use crate::testing::{Oneshot, services};
 
-fn app(fake: &Fake) -> App {
+fn app(fake: &FakeCluster) -> App {
     let options = Options { max_bulk_rest: 5, max_body_bytes: 2_000, ..Options::default() };
     let state = services(fake, options, None);
     state.rest(Arc::new(|| "dnc_up 1\n".into()))
 }
 
-async fn send(fake: &Fake, request: Request<Body>) -> Response<Body> {
+async fn send(fake: &FakeCluster, request: Request<Body>) -> Response<Body> {
     app(fake).oneshot(request).await
 }
 
@@ -55,15 +56,15 @@ fn post_text(path: &str, media_type: &str, content: impl Into<Body>) -> Request<
 }
 
 /// Sends a request that must succeed with this status.
-async fn expect(fake: &Fake, request: Request<Body>, status: StatusCode) -> Value {
+async fn expect(fake: &FakeCluster, request: Request<Body>, status: StatusCode) -> Value {
     let response = send(fake, request).await;
     assert_eq!(response.status(), status);
     assert_eq!(response.headers()["content-type"], "application/json");
     body(response).await
 }
 
-/// Sends a request that must fail with this status and a whole problem.
-async fn expect_problem(fake: &Fake, request: Request<Body>, status: StatusCode) -> Value {
+/// Sends a request that must fail with this status and a problem body with all required fields.
+async fn expect_problem(fake: &FakeCluster, request: Request<Body>, status: StatusCode) -> Value {
     let response = send(fake, request).await;
     assert_eq!(response.status(), status);
     assert_eq!(response.headers()["content-type"], "application/problem+json");
@@ -76,20 +77,20 @@ async fn expect_problem(fake: &Fake, request: Request<Body>, status: StatusCode)
     problem
 }
 
-/// Takes out what differs from run to run, after a look at its form.
-fn stable(mut answer: Value) -> Value {
-    let at = answer["checked_at"].take();
+/// Validates `checked_at`, which differs between runs, and replaces it with a placeholder.
+fn normalize(mut response: Value) -> Value {
+    let at = response["checked_at"].take();
     let at: jiff::Timestamp = at.as_str().expect("text").parse().expect("RFC 3339");
     assert!(at.as_second() > 0);
-    answer["checked_at"] = json!("now");
-    answer
+    response["checked_at"] = json!("now");
+    response
 }
 
 #[tokio::test]
-async fn a_listed_number_has_this_form() {
-    let fake = Fake::founded();
-    fake.judge(number("2015550100"), listed("federal"));
-    let revision = dnc_cluster::Cluster::known(&fake).view.revision;
+async fn listed_number_json_shape() {
+    let fake = FakeCluster::bootstrapped();
+    fake.set_evaluation(number("2015550100"), listed("federal"));
+    let revision = dnc_cluster::Cluster::snapshot(&fake).view.revision;
     let expected = json!({
         "phone_number": "+12015550100",
         "verdict": "LISTED",
@@ -111,27 +112,27 @@ async fn a_listed_number_has_this_form() {
         "call_id": "call-7",
     });
     // The hours depend on the time of day, and the version on the rules.
-    let stable = |mut body: Value| {
+    let normalize = |mut body: Value| {
         let [hours, consent] = ["hours", "consent"].map(|name| body.as_object_mut().and_then(|it| it.remove(name)));
         let (hours, consent) = (hours.expect("hours"), consent.expect("consent"));
         assert_eq!([&hours["places"], &hours["time_zones"]], [&json!(["US-NJ"]), &json!(["America/New_York"])]);
         assert_eq!([&hours["mode"], &consent["required"], &consent["recorded"]], ["report", "written", "none"]);
-        stable(body)
+        normalize(body)
     };
-    let asked = json!({"phone_number": "(201) 555-0100", "call_id": "call-7", "checked_by": "me"});
-    let by_body = expect(&fake, post("/api/v1/dnc/check", &asked), StatusCode::OK).await;
-    assert_eq!(stable(by_body), expected);
+    let payload = json!({"phone_number": "(201) 555-0100", "call_id": "call-7", "checked_by": "me"});
+    let by_body = expect(&fake, post("/api/v1/dnc/check", &payload), StatusCode::OK).await;
+    assert_eq!(normalize(by_body), expected);
     for phone in ["2015550100", "+12015550100", "%2B12015550100"] {
         let path = format!("/api/v1/dnc/check/{phone}?call_id=call-7&checked_by=me");
         let by_path = expect(&fake, get(&path), StatusCode::OK).await;
-        assert_eq!(stable(by_path), expected, "{phone}");
+        assert_eq!(normalize(by_path), expected, "{phone}");
     }
 }
 
 #[tokio::test]
-async fn a_clear_number_may_be_called_and_an_unknown_one_is_an_answer_that_says_no() {
-    let fake = Fake::founded();
-    fake.judge(number("2015550101"), clear("federal"));
+async fn may_call_is_true_for_clear_and_false_for_unknown() {
+    let fake = FakeCluster::bootstrapped();
+    fake.set_evaluation(number("2015550101"), clear("federal"));
     let clear = expect(&fake, get("/api/v1/dnc/check/2015550101"), StatusCode::OK).await;
     assert_eq!(clear["verdict"], "CLEAR");
     assert_eq!(clear["may_call"], true);
@@ -148,16 +149,16 @@ async fn a_clear_number_may_be_called_and_an_unknown_one_is_an_answer_that_says_
 }
 
 #[tokio::test]
-async fn a_bulk_is_a_list_in_request_order_with_totals() {
-    let fake = Fake::founded();
-    fake.judge(number("2015550100"), listed("federal"));
-    fake.judge(number("2015550101"), clear("federal"));
-    let asked = json!({
+async fn bulk_check_returns_ordered_results_and_totals() {
+    let fake = FakeCluster::bootstrapped();
+    fake.set_evaluation(number("2015550100"), listed("federal"));
+    fake.set_evaluation(number("2015550101"), clear("federal"));
+    let payload = json!({
         "phone_numbers": ["2015550101", "x1", "2015550100", "2015550100"],
         "call_id": "c",
     });
-    let answer = expect(&fake, post("/api/v1/dnc/check/bulk", &asked), StatusCode::OK).await;
-    let results = answer["results"].as_array().expect("a list");
+    let response = expect(&fake, post("/api/v1/dnc/check/bulk", &payload), StatusCode::OK).await;
+    let results = response["results"].as_array().expect("a list");
     let verdicts: Vec<_> = results.iter().map(|r| r["verdict"].clone()).collect();
     assert_eq!(json!(verdicts), json!(["CLEAR", null, "LISTED", "LISTED"]));
     assert_eq!(results[1]["phone_number"], "x1");
@@ -165,7 +166,7 @@ async fn a_bulk_is_a_list_in_request_order_with_totals() {
     assert_eq!(results[1]["may_call"], false);
     assert_eq!(results[1]["on_dnc_list"], true);
     assert_eq!(results[1]["reasons"], json!(["invalid_number"]));
-    let mut rest = stable(answer);
+    let mut rest = normalize(response);
     rest["results"].take();
     let revision = rest["revision"].clone();
     assert_eq!(
@@ -181,16 +182,16 @@ async fn a_bulk_is_a_list_in_request_order_with_totals() {
             "call_id": "c",
         })
     );
-    assert_eq!(fake.asked().len(), 1);
+    assert_eq!(fake.checks().len(), 1);
 }
 
 #[tokio::test]
-async fn a_malformed_number_is_a_problem_that_does_not_repeat_it() {
-    let fake = Fake::founded();
+async fn malformed_number_is_rejected_without_echoing_it() {
+    let fake = FakeCluster::bootstrapped();
     let status = StatusCode::BAD_REQUEST;
     let by_path = expect_problem(&fake, get("/api/v1/dnc/check/0123456"), status).await;
-    let asked = json!({"phone_number": "0123456"});
-    let by_body = expect_problem(&fake, post("/api/v1/dnc/check", &asked), status).await;
+    let payload = json!({"phone_number": "0123456"});
+    let by_body = expect_problem(&fake, post("/api/v1/dnc/check", &payload), status).await;
     for problem in [&by_path, &by_body] {
         assert_eq!(problem["type"], "urn:dnc:problem:invalid-number");
         assert!(!problem.to_string().contains("0123456"), "{problem}");
@@ -199,14 +200,14 @@ async fn a_malformed_number_is_a_problem_that_does_not_repeat_it() {
 }
 
 #[tokio::test]
-async fn every_bad_request_is_a_problem_of_its_own() {
-    let fake = Fake::founded();
+async fn bad_requests_return_specific_problem_codes() {
+    let fake = FakeCluster::bootstrapped();
     let check = "/api/v1/dnc/check";
     let bulk = "/api/v1/dnc/check/bulk";
     let json_type = "application/json";
     let long_id = "x".repeat(129);
     let number_type = json!({"phone_number": 2015550100u64});
-    for (request, status, word) in [
+    for (request, status, code) in [
         (post_text(check, json_type, "{"), 400, "malformed-request"),
         (post_text(check, json_type, "\u{1}"), 400, "malformed-request"),
         (post_text(check, json_type, vec![b'"', 0xff, b'"']), 400, "malformed-request"),
@@ -228,20 +229,20 @@ async fn every_bad_request_is_a_problem_of_its_own() {
         (delete(check), 405, "wrong-method"),
         (get("/api/v1/dnc/suppression/2015550100"), 405, "wrong-method"),
     ] {
-        let what = format!("{request:?}");
+        let description = format!("{request:?}");
         let problem = expect_problem(&fake, request, StatusCode::from_u16(status).expect("a status")).await;
-        let word = format!("urn:dnc:problem:{word}");
-        assert_eq!(problem["type"], json!(word), "{what}: {problem}");
+        let code = format!("urn:dnc:problem:{code}");
+        assert_eq!(problem["type"], json!(code), "{description}: {problem}");
         assert!(!problem.to_string().contains("2015550100"), "{problem}");
     }
-    assert!(fake.asked().is_empty());
+    assert!(fake.checks().is_empty());
 }
 
 #[tokio::test]
-async fn the_limit_of_a_bulk_is_named_and_a_wrong_method_names_the_right_ones() {
-    let fake = Fake::founded();
-    let asked = json!({"phone_numbers": vec!["2015550100"; 6]});
-    let request = post("/api/v1/dnc/check/bulk", &asked);
+async fn errors_report_the_bulk_limit_and_allowed_methods() {
+    let fake = FakeCluster::bootstrapped();
+    let payload = json!({"phone_numbers": vec!["2015550100"; 6]});
+    let request = post("/api/v1/dnc/check/bulk", &payload);
     let problem = expect_problem(&fake, request, StatusCode::BAD_REQUEST).await;
     assert_eq!(problem["errors"][0]["pointer"], "#/phone_numbers");
     assert!(problem["detail"].to_string().contains("1 to 5"), "{problem}");
@@ -251,10 +252,10 @@ async fn the_limit_of_a_bulk_is_named_and_a_wrong_method_names_the_right_ones() 
 
 #[tokio::test]
 async fn an_opt_out_is_added_and_removed() {
-    let fake = Fake::founded();
+    let fake = FakeCluster::bootstrapped();
     let id = Uuid::now_v7();
     for (path, request_id) in [("/api/v1/dnc/suppression", id.to_string()), ("/api/v1/dnc/internal", String::new())] {
-        let asked = json!({
+        let payload = json!({
             "phone_number": "2015550100",
             "reason": "asked",
             "added_by": "agent",
@@ -262,7 +263,7 @@ async fn an_opt_out_is_added_and_removed() {
             "registry": "internal",
             "request_id": request_id,
         });
-        let added = expect(&fake, post(path, &asked), StatusCode::CREATED).await;
+        let added = expect(&fake, post(path, &payload), StatusCode::CREATED).await;
         assert_eq!(added["phone_number"], "+12015550100");
         assert_eq!(added["registry"], "internal");
         assert_eq!(added["suppression_id"].as_str().map(str::len), Some(32));
@@ -275,61 +276,61 @@ async fn an_opt_out_is_added_and_removed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_opt_out_that_cannot_be_is_a_problem() {
-    let fake = Fake::founded();
-    let asked =
+async fn invalid_or_failed_opt_out_returns_a_problem() {
+    let fake = FakeCluster::bootstrapped();
+    let payload =
         |registry: &str| json!({"phone_number": "2015550100", "reason": "r", "added_by": "a", "registry": registry});
     let path = "/api/v1/dnc/internal";
-    expect_problem(&fake, post(path, &asked("nowhere")), StatusCode::NOT_FOUND).await;
-    expect_problem(&fake, post(path, &asked("federal")), StatusCode::CONFLICT).await;
+    expect_problem(&fake, post(path, &payload("nowhere")), StatusCode::NOT_FOUND).await;
+    expect_problem(&fake, post(path, &payload("federal")), StatusCode::CONFLICT).await;
     let incomplete = json!({"phone_number": "2015550100", "reason": "r"});
     let problem = expect_problem(&fake, post(path, &incomplete), StatusCode::BAD_REQUEST).await;
     assert!(problem["detail"].to_string().contains("added_by"), "{problem}");
     let no_reason = delete("/api/v1/dnc/internal/2015550100");
     let problem = expect_problem(&fake, no_reason, StatusCode::BAD_REQUEST).await;
     assert_eq!(problem["errors"][0]["pointer"], "reason");
-    let no_number = delete("/api/v1/dnc/internal/911?reason=r");
-    expect_problem(&fake, no_number, StatusCode::BAD_REQUEST).await;
-    fake.answer_writes(Written::Fail);
-    let request = post(path, &asked("internal"));
+    let invalid_number = delete("/api/v1/dnc/internal/911?reason=r");
+    expect_problem(&fake, invalid_number, StatusCode::BAD_REQUEST).await;
+    fake.set_write_mode(WriteMode::Fail);
+    let request = post(path, &payload("internal"));
     let problem = expect_problem(&fake, request, StatusCode::SERVICE_UNAVAILABLE).await;
     assert!(problem["detail"].to_string().contains("request_id"), "{problem}");
 }
 
 #[tokio::test]
-async fn a_request_id_is_given_back_or_made() {
-    let fake = Fake::founded();
-    for (given, kept) in [("id-7", true), ("a b", false)] {
+async fn request_id_is_echoed_or_generated() {
+    let fake = FakeCluster::bootstrapped();
+    for (sent_id, is_echoed) in [("id-7", true), ("a b", false)] {
         let request = Request::builder()
             .method(Method::GET)
             .uri("/healthz")
-            .header("x-request-id", given)
+            .header("x-request-id", sent_id)
             .body(Body::empty())
             .expect("a request");
         let response = send(&fake, request).await;
         let id = response.headers()["x-request-id"].to_str().expect("text");
-        assert_eq!(id == given, kept);
-        assert!(kept || Uuid::parse_str(id).is_ok());
+        assert_eq!(id == sent_id, is_echoed);
+        assert!(is_echoed || Uuid::parse_str(id).is_ok());
     }
 }
 
 #[tokio::test]
-async fn the_process_tells_metrics_life_and_readiness() {
-    let fake = Fake::founded();
+async fn serves_metrics_liveness_and_readiness() {
+    let fake = FakeCluster::bootstrapped();
     for (path, expected) in [("/metrics", "dnc_up 1\n"), ("/healthz", "ok\n"), ("/readyz", "ready\n")] {
         let response = send(&fake, get(path)).await;
         assert_eq!(response.status(), StatusCode::OK, "{path}");
         let bytes = to_bytes(response.into_body(), 1_000).await.expect("a body");
         assert_eq!(bytes, expected, "{path}");
     }
-    let empty = Fake::empty();
+    let empty = FakeCluster::empty();
     assert_eq!(send(&empty, get("/healthz")).await.status(), StatusCode::OK);
     expect_problem(&empty, get("/readyz"), StatusCode::SERVICE_UNAVAILABLE).await;
 }
 
 #[tokio::test]
-async fn a_compliance_report_names_its_period_and_refuses_what_is_none() {
-    let fake = Fake::founded();
+async fn compliance_report_returns_and_validates_its_period() {
+    let fake = FakeCluster::bootstrapped();
     let path = "/api/v1/dnc/reports/compliance";
     let report = expect(&fake, get(&format!("{path}?start_date=2026-11-01&end_date=2026-11-21")), StatusCode::OK).await;
     assert_eq!(report["period"], json!({"start_date": "2026-11-01", "end_date": "2026-11-21", "days": 21}));
@@ -346,7 +347,7 @@ async fn a_compliance_report_names_its_period_and_refuses_what_is_none() {
         assert_eq!(problem["errors"][0]["pointer"], pointer, "{query}");
     }
     expect_problem(
-        &Fake::empty(),
+        &FakeCluster::empty(),
         get(&format!("{path}?start_date=2026-11-01&end_date=2026-11-01")),
         StatusCode::SERVICE_UNAVAILABLE,
     )
@@ -354,8 +355,8 @@ async fn a_compliance_report_names_its_period_and_refuses_what_is_none() {
 }
 
 #[tokio::test]
-async fn statistics_filters_and_warming_have_their_paths() {
-    let fake = Fake::founded();
+async fn serves_stats_bloom_stats_and_cache_warming() {
+    let fake = FakeCluster::bootstrapped();
     let stats = expect(&fake, get("/api/v1/dnc/stats?all_tenants=true"), StatusCode::OK).await;
     assert_eq!((&stats["total_numbers"], &stats["checks_today"]), (&json!(0), &json!(0)));
     assert_eq!(stats["lists"][0]["state"], "active");
@@ -370,16 +371,16 @@ async fn statistics_filters_and_warming_have_their_paths() {
 }
 
 #[tokio::test]
-async fn a_router_with_too_much_under_way_says_when_to_come_back_and_answers_probes() {
-    let fake = Fake::founded();
+async fn overloaded_router_returns_retry_after_and_serves_probes() {
+    let fake = FakeCluster::bootstrapped();
     let options = Options { max_in_flight: 1, ..Options::default() };
     let state = services(&fake, options, None);
     let app = state.rest(Arc::new(|| "dnc_up 1\n".into()));
     let first = app.clone().oneshot(get("/api/v1/dnc/registries")).await;
     assert_eq!(first.status(), StatusCode::OK);
-    let refused = app.clone().oneshot(get("/api/v1/dnc/registries")).await;
+    let rejected = app.clone().oneshot(get("/api/v1/dnc/registries")).await;
     assert_eq!(
-        (refused.status(), &refused.headers()["retry-after"]),
+        (rejected.status(), &rejected.headers()["retry-after"]),
         (StatusCode::TOO_MANY_REQUESTS, &"1".parse().expect("ascii"))
     );
     let probe = app.clone().oneshot(get("/healthz")).await;
@@ -390,28 +391,28 @@ async fn a_router_with_too_much_under_way_says_when_to_come_back_and_answers_pro
 }
 
 #[tokio::test]
-async fn a_tenant_that_takes_all_that_it_can_leaves_room_for_another() {
-    let fake = Fake::founded();
+async fn noisy_tenant_leaves_capacity_for_another() {
+    let fake = FakeCluster::bootstrapped();
     let created = post("/api/v1/dnc/tenants", &json!({ "name": "noisy" }));
     expect(&fake, created, StatusCode::CREATED).await;
     let options = Options { max_in_flight: 4, ..Options::default() };
     let state = services(&fake, options, None);
     let app = state.rest(Arc::new(String::new));
-    let ask = async |tenant: Option<&'static str>| {
+    let get_settings = async |tenant: Option<&'static str>| {
         let mut request = get("/api/v1/dnc/settings");
         tenant.map(|name| request.headers_mut().insert(TENANT_KEY, HeaderValue::from_static(name)));
         app.clone().oneshot(request).await
     };
-    let _held = [ask(Some("noisy")).await, ask(Some("noisy")).await];
-    let refused = ask(Some("noisy")).await;
-    assert_eq!(refused.status(), StatusCode::TOO_MANY_REQUESTS);
-    assert!(refused.headers().contains_key("retry-after"));
-    assert_eq!(ask(None).await.status(), StatusCode::OK);
+    let _held = [get_settings(Some("noisy")).await, get_settings(Some("noisy")).await];
+    let rejected = get_settings(Some("noisy")).await;
+    assert_eq!(rejected.status(), StatusCode::TOO_MANY_REQUESTS);
+    assert!(rejected.headers().contains_key("retry-after"));
+    assert_eq!(get_settings(None).await.status(), StatusCode::OK);
 }
 
 #[tokio::test]
-async fn a_field_that_is_named_like_a_number_is_not_repeated() {
-    let fake = Fake::founded();
+async fn phone_number_in_a_field_name_is_not_echoed() {
+    let fake = FakeCluster::bootstrapped();
     for name in ["2015550100", "+1 (201) 555-0100"] {
         let request = post("/api/v1/dnc/check", &json!({ name: 1, "phone_number": "2015550101" }));
         let problem = expect_problem(&fake, request, StatusCode::BAD_REQUEST).await;
@@ -425,8 +426,8 @@ async fn a_field_that_is_named_like_a_number_is_not_repeated() {
 }
 
 #[tokio::test]
-async fn a_rule_shows_numbers_that_it_lists_and_one_that_lists_none_is_refused() {
-    let fake = Fake::founded();
+async fn rule_returns_examples_and_must_match_some_number() {
+    let fake = FakeCluster::bootstrapped();
     let path = "/api/v1/dnc/suppression/rules";
     let rule = |kind: &str, pattern: &str| post(path, &json!({"type": kind, "pattern": pattern}));
     let added = expect(&fake, rule("regex", "^\\+1212555"), StatusCode::CREATED).await;
@@ -438,8 +439,8 @@ async fn a_rule_shows_numbers_that_it_lists_and_one_that_lists_none_is_refused()
 }
 
 #[tokio::test]
-async fn methods_that_a_path_does_not_take_are_problems_and_head_is_as_get() {
-    let fake = Fake::founded();
+async fn unsupported_methods_are_rejected_and_head_works_like_get() {
+    let fake = FakeCluster::bootstrapped();
     for method in ["OPTIONS", "TRACE", "PATCH", "QUERY"] {
         let request = Request::builder().method(method).uri("/api/v1/dnc/registries").body(Body::empty());
         let request = request.expect("a request");
@@ -455,8 +456,8 @@ async fn methods_that_a_path_does_not_take_are_problems_and_head_is_as_get() {
 }
 
 #[tokio::test]
-async fn the_request_id_stands_in_the_problem() {
-    let fake = Fake::founded();
+async fn problem_contains_the_request_id() {
+    let fake = FakeCluster::bootstrapped();
     let mut request = get("/api/v1/dnc/nothing");
     request.headers_mut().insert("x-request-id", "id-7".parse().expect("a header"));
     let problem = expect_problem(&fake, request, StatusCode::NOT_FOUND).await;

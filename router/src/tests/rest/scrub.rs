@@ -4,7 +4,7 @@ use std::io::{Cursor, read_to_string};
 
 use axum::body::to_bytes;
 use axum::http::StatusCode;
-use dnc_cluster::testing::{Fake, clear, listed, number};
+use dnc_cluster::testing::{FakeCluster, clear, listed, number};
 use serde_json::{Value, json};
 
 use super::{expect, expect_problem, post_text, send};
@@ -12,11 +12,11 @@ use super::{expect, expect_problem, post_text, send};
 const LEADS: &str = "Name,Phone\nAnn,201-555-0100\nBo,201-555-0101\n";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_upload_larger_than_a_body_or_a_bulk_gives_a_zip_of_results() {
-    let fake = Fake::founded();
-    fake.judge(number("2015550101"), listed("federal"));
-    for free in ["2015550100", "2015550102"] {
-        fake.judge(number(free), clear("federal"));
+async fn upload_over_the_body_and_bulk_limits_returns_a_zip_of_results() {
+    let fake = FakeCluster::bootstrapped();
+    fake.set_evaluation(number("2015550101"), listed("federal"));
+    for unlisted in ["2015550100", "2015550102"] {
+        fake.set_evaluation(number(unlisted), clear("federal"));
     }
     let leads = LEADS.to_owned() + &"Cy,201-555-0102\n".repeat(500);
     let response = send(&fake, post_text("/api/v1/dnc/scrub?file_name=leads.csv", "text/csv", leads.clone())).await;
@@ -33,7 +33,7 @@ async fn an_upload_larger_than_a_body_or_a_bulk_gives_a_zip_of_results() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dry_run_shows_the_columns() {
     let request = post_text("/api/v1/dnc/scrub?dry_run=true", "text/csv", LEADS);
-    let preview = expect(&Fake::founded(), request, StatusCode::OK).await;
+    let preview = expect(&FakeCluster::bootstrapped(), request, StatusCode::OK).await;
     let table = &preview["tables"][0];
     assert_eq!(
         (&table["phone_columns"], &table["rows"], &table["sample"][0][0]),
@@ -42,7 +42,7 @@ async fn a_dry_run_shows_the_columns() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn bad_uploads_and_parameters_are_problems() {
+async fn bad_uploads_and_parameters_are_rejected() {
     for (query, media_type, body) in [
         ("", "text/csv", ""),
         ("", "text/csv", "Name,City\nAnn,Newark\n"),
@@ -51,6 +51,6 @@ async fn bad_uploads_and_parameters_are_problems() {
         ("?default_country=1000", "text/csv", LEADS),
     ] {
         let request = post_text(&format!("/api/v1/dnc/scrub{query}"), media_type, body);
-        expect_problem(&Fake::founded(), request, StatusCode::BAD_REQUEST).await;
+        expect_problem(&FakeCluster::bootstrapped(), request, StatusCode::BAD_REQUEST).await;
     }
 }

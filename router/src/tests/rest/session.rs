@@ -1,10 +1,10 @@
-//! Who the client is, whose name a change has, and what a tenant sees of its lists.
+//! The session endpoint, and the author name that a change is recorded under.
 
 use dnc_core::catalog::Change;
-use dnc_core::tenant::Terms;
+use dnc_core::tenant::ListTerms;
 use dnc_pipeline::Mode;
 use dnc_pipeline::jwt::testing::{self, Signer};
-use dnc_pipeline::jwt::{JwtOptions, PublicKeys, Tokens};
+use dnc_pipeline::jwt::{JwtOptions, PublicKeys, TokenVerifier};
 
 use super::*;
 
@@ -15,12 +15,12 @@ struct Router {
 
 impl Router {
     fn new() -> Self {
-        let (fake, signer, keys) = (Fake::upgraded(), Signer::new("login"), PublicKeys::none());
+        let (fake, signer, keys) = (FakeCluster::upgraded(), Signer::new("login"), PublicKeys::empty());
         for name in ["east", "west"] {
-            fake.change(Change::CreateTenant { name: name.into(), terms: Terms::everything() });
+            fake.change(Change::CreateTenant { name: name.into(), terms: ListTerms::everything() });
         }
-        keys.take(&testing::set(&[&signer])).expect("a key set");
-        let tokens = Tokens::new(JwtOptions { client_id: "console".into(), ..testing::options() }, keys);
+        keys.replace(&testing::jwks(&[&signer])).expect("a key set");
+        let tokens = TokenVerifier::new(JwtOptions { client_id: "console".into(), ..testing::options() }, keys);
         let options = Options { authentication: Mode::Required, ..Options::default() };
         let state = services(&fake, options, Some(tokens));
         Self { app: state.rest(Arc::new(String::new)), signer }
@@ -28,10 +28,10 @@ impl Router {
 
     /// Sends a request with a token that has these claims, besides the usual ones.
     async fn send(&self, mut request: Request<Body>, claims: Value) -> Value {
-        let mut all =
+        let mut all_claims =
             json!({"iss": "login", "aud": "dnc", "exp": 4_102_444_800_u64, "sub": "u7", "dnc_tenant": "east"});
-        all.as_object_mut().expect("an object").extend(claims.as_object().expect("an object").clone());
-        let token = format!("Bearer {}", self.signer.sign(&all));
+        all_claims.as_object_mut().expect("an object").extend(claims.as_object().expect("an object").clone());
+        let token = format!("Bearer {}", self.signer.sign(&all_claims));
         request.headers_mut().insert("authorization", token.parse().expect("printable"));
         let response = self.app.clone().oneshot(request).await;
         let (status, body) = (response.status(), body(response).await);
@@ -42,14 +42,14 @@ impl Router {
 
 #[tokio::test]
 async fn without_authentication_there_is_no_user_and_no_provider() {
-    let fake = Fake::founded();
+    let fake = FakeCluster::bootstrapped();
     let session = expect(&fake, get("/api/v1/session"), StatusCode::OK).await;
     assert_eq!(session, json!({"authentication_required": false, "single_sign_on": false}));
     expect_problem(&fake, get("/api/v1/session/provider"), StatusCode::NOT_FOUND).await;
 }
 
 #[tokio::test]
-async fn any_role_learns_its_name_permissions_and_tenants() {
+async fn any_role_can_read_its_name_permissions_and_tenants() {
     let router = Router::new();
     let claims = json!({"azp": "console", "email": "ada@example.com", "dnc_role": "telephony", "dnc_tenant": ["west", "east", "staff"]});
     let user = json!({

@@ -1,7 +1,7 @@
-//! How cost grows with the numbers and with the nodes.
+//! Measures how resource usage grows with the list size and the node count.
 //!
-//! Nothing is bound to a core here: servers and load share all of them, however many processes there are. What is compared is
-//! therefore the time that routers and nodes kept a processor busy for each number, not how many numbers came out in a second.
+//! No process is pinned to a core: the servers and the load generator share all cores, however many processes there
+//! are. The benchmark therefore compares the CPU time of routers and nodes per checked number, not throughput.
 
 mod plot;
 mod report;
@@ -12,100 +12,105 @@ use anyhow::{Context, Result};
 use dnc_core::generate::NationalList;
 
 use crate::args::GrowthArgs;
-use crate::drawn::Drawn;
+use crate::cluster::{BenchCluster, CheckMode, ResourceUsage};
 use crate::lists;
-use crate::ours::{How, Ours, Taken};
+use crate::queries::QueryPool;
 
-/// Seed of everything.
+/// Seed for the list and the queries.
 const SEED: u64 = 1;
-/// Nodes while the numbers grow.
-const NODES: usize = 3;
-/// Numbers while the nodes grow.
-const NUMBERS: u64 = 10_000_000;
+/// The node count while the list size varies.
+const FIXED_NODE_COUNT: usize = 3;
+/// The list size while the node count varies.
+const FIXED_LIST_SIZE: u64 = 10_000_000;
 
-/// What is asked.
-const WORKS: [(&str, How); 3] =
-    [("packed", How::Packed(1_000)), ("stream", How::Stream(256)), ("unary", How::Unary(16))];
+const WORKLOADS: [(&str, CheckMode); 3] =
+    [("packed", CheckMode::Packed(1_000)), ("stream", CheckMode::Stream(256)), ("unary", CheckMode::Unary(16))];
 
-/// What so many numbers on so many nodes cost.
+/// The measurements for one list size and node count.
 #[derive(Clone, Debug, serde::Serialize)]
-pub struct Point {
+pub struct DataPoint {
     numbers: u64,
     nodes: usize,
-    /// From the first byte of the list to the acknowledgement, seconds.
+    /// Seconds from the first byte of the list to the acknowledgment.
     import_s: f64,
-    /// From the start of all processes until all of them serve, seconds.
+    /// Seconds from starting all processes until all are ready.
     restart_s: f64,
-    /// The node that takes most: its memory after a restart, its peak and disk after the import.
-    node: Taken,
-    /// After the import.
-    router: Taken,
-    /// Resident memory of nodes before there was any number, bytes.
+    /// The maximum over all nodes: memory after the restart, and peak memory and disk usage after the import.
+    node: ResourceUsage,
+    /// Measured after the import.
+    router: ResourceUsage,
+    /// The largest resident memory of a node before the import, in bytes.
     node_empty: u64,
-    /// Share of a processor that all routers and all nodes take when nobody asks.
+    /// The fraction of a core that all routers, and all nodes, use while idle.
     router_idle: f64,
     nodes_idle: f64,
-    checks: Vec<Cost>,
+    checks: Vec<CheckCost>,
 }
 
-/// What one number costs in one work.
+/// The CPU time per checked number in one workload.
 #[derive(Clone, Debug, serde::Serialize)]
-pub struct Cost {
+pub struct CheckCost {
     work: &'static str,
-    /// Microseconds of a processor, of all routers and all nodes, but for what they take when nobody asks.
+    /// Microseconds summed over all routers, and over all nodes, excluding their idle usage.
     router_us: f64,
     nodes_us: f64,
 }
 
-/// Measures all points, and reports.
+/// Runs the benchmark and writes the reports.
 pub async fn run(args: &GrowthArgs) -> Result<()> {
     let window = Duration::from_secs_f64(args.seconds.clamp(0.5, 600.0));
     let mut by_numbers = Vec::new();
     for numbers in &args.sizes {
-        by_numbers.push(point(*numbers, NODES, window).await.with_context(|| format!("measure {numbers} numbers"))?);
+        by_numbers.push(
+            measure_point(*numbers, FIXED_NODE_COUNT, window)
+                .await
+                .with_context(|| format!("measure {numbers} numbers"))?,
+        );
     }
     let mut by_nodes = Vec::new();
     for nodes in &args.nodes {
-        by_nodes.push(point(NUMBERS, *nodes, window).await.with_context(|| format!("measure {nodes} nodes"))?);
+        by_nodes.push(
+            measure_point(FIXED_LIST_SIZE, *nodes, window).await.with_context(|| format!("measure {nodes} nodes"))?,
+        );
     }
     report::write(args, &by_numbers, &by_nodes)
 }
 
-async fn point(numbers: u64, nodes: usize, window: Duration) -> Result<Point> {
+async fn measure_point(numbers: u64, nodes: usize, window: Duration) -> Result<DataPoint> {
     let list = NationalList::new(SEED, numbers).context("read --sizes")?;
-    let folder = tempfile::Builder::new().prefix("dnc-bench-").tempdir()?;
-    let file = folder.path().join("list.txt");
-    lists::whole(&list, &file)?;
-    let mut ours = Ours::start(nodes).await.context("start the cluster")?;
-    let node_empty = ours.taken()?.0.memory;
-    let import_s = ours.load(&file).await?.as_secs_f64();
-    folder.close()?;
-    let (after_import, router) = ours.taken()?;
-    // What an import leaves to be done is over then.
-    let restart_s = ours.restart().await?.as_secs_f64();
-    let node = Taken { peak: after_import.peak, disk: after_import.disk, ..ours.taken()?.0 };
-    let before = ours.busy()?;
-    // Nothing is waited for: what happens meanwhile by itself is measured.
+    let dir = tempfile::Builder::new().prefix("dnc-bench-").tempdir()?;
+    let file = dir.path().join("list.txt");
+    lists::write_full(&list, &file)?;
+    let mut cluster = BenchCluster::start(nodes).await.context("start the cluster")?;
+    let node_empty = cluster.resource_usage()?.0.memory;
+    let import_s = cluster.import_full_list(&file).await?.as_secs_f64();
+    dir.close()?;
+    let (after_import, router) = cluster.resource_usage()?;
+    // After the restart, no background work from the import remains.
+    let restart_s = cluster.restart().await?.as_secs_f64();
+    let node = ResourceUsage { peak: after_import.peak, disk: after_import.disk, ..cluster.resource_usage()?.0 };
+    let before = cluster.cpu_time()?;
+    // This sleep is the measurement window for idle CPU usage.
     tokio::time::sleep(window).await;
-    let idle = ours.busy()? - before;
-    let mut drawn = Drawn::new(&list, SEED);
+    let idle = cluster.cpu_time()? - before;
+    let mut pool = QueryPool::new(&list, SEED);
     let mut checks = Vec::new();
-    for (work, how) in WORKS {
-        let (before, begun) = (ours.busy()?, Instant::now());
-        let rate = ours.ask(how, &mut drawn, window).await.with_context(|| format!("measure {work}"))?;
-        let (busy, took) = (ours.busy()? - before, begun.elapsed());
-        let us = |busy: Duration, idle: Duration| {
-            let by_itself = idle.as_secs_f64() * took.as_secs_f64() / window.as_secs_f64();
-            (busy.as_secs_f64() - by_itself) * 1e6 / rate.all as f64
+    for (work, mode) in WORKLOADS {
+        let (before, started) = (cluster.cpu_time()?, Instant::now());
+        let rate = cluster.measure(mode, &mut pool, window).await.with_context(|| format!("measure {work}"))?;
+        let (cpu, elapsed) = (cluster.cpu_time()? - before, started.elapsed());
+        let us_per_number = |cpu: Duration, idle: Duration| {
+            let idle_secs = idle.as_secs_f64() * elapsed.as_secs_f64() / window.as_secs_f64();
+            (cpu.as_secs_f64() - idle_secs) * 1e6 / rate.total_numbers as f64
         };
-        let (router_us, nodes_us) = (us(busy.routers, idle.routers), us(busy.nodes, idle.nodes));
-        checks.push(Cost { work, router_us, nodes_us });
+        let (router_us, nodes_us) = (us_per_number(cpu.routers, idle.routers), us_per_number(cpu.nodes, idle.nodes));
+        checks.push(CheckCost { work, router_us, nodes_us });
     }
-    let share = |idle: Duration| idle.as_secs_f64() / window.as_secs_f64();
-    let (router_idle, nodes_idle) = (share(idle.routers), share(idle.nodes));
-    ours.end()?;
+    let core_share = |idle: Duration| idle.as_secs_f64() / window.as_secs_f64();
+    let (router_idle, nodes_idle) = (core_share(idle.routers), core_share(idle.nodes));
+    cluster.finish()?;
     let point =
-        Point { numbers, nodes, import_s, restart_s, node, router, node_empty, router_idle, nodes_idle, checks };
-    crate::report::say(format_args!("{point:?}"));
+        DataPoint { numbers, nodes, import_s, restart_s, node, router, node_empty, router_idle, nodes_idle, checks };
+    crate::report::log(format_args!("{point:?}"));
     Ok(point)
 }

@@ -1,56 +1,59 @@
-//! The plot: what a number costs, by the length of the list and by the nodes, as SVG. Pure.
+//! Plots the growth benchmark as SVG: resource usage by list size and by node count. No I/O.
 
-use super::Point;
-use crate::plot::{Line, Panel, picture};
+use super::DataPoint;
+use crate::plot::{Line, Panel, render_svg};
 
-/// All panels in one picture.
-pub fn svg(by_numbers: &[Point], by_nodes: &[Point]) -> String {
-    let millions: fn(&Point) -> f64 = |point| point.numbers as f64 / 1e6;
-    let nodes: fn(&Point) -> f64 = |point| point.nodes as f64;
-    let one = |name, up: fn(&Point) -> f64| {
-        vec![Line { name, at: by_numbers.iter().map(|point| (millions(point), up(point))).collect() }]
+/// Renders all panels as one image.
+pub fn svg(by_numbers: &[DataPoint], by_nodes: &[DataPoint]) -> String {
+    let millions: fn(&DataPoint) -> f64 = |point| point.numbers as f64 / 1e6;
+    let nodes: fn(&DataPoint) -> f64 = |point| point.nodes as f64;
+    let single_line = |name, y_value: fn(&DataPoint) -> f64| {
+        vec![Line { name, points: by_numbers.iter().map(|point| (millions(point), y_value(point))).collect() }]
     };
-    let many: &[&str] = &["packed", "stream"];
+    let batched: &[&str] = &["packed", "stream"];
     let single: &[&str] = &["unary"];
-    let cost = |points, across: fn(&Point) -> f64, name, by_factors, works| Panel {
+    let cost_panel = |points, x_value: fn(&DataPoint) -> f64, name, log_x, workloads| Panel {
         title: "CPU per number, µs",
-        across: name,
-        by_factors,
-        lines: costs(points, across, works),
+        x_label: name,
+        log_x,
+        lines: cost_lines(points, x_value, workloads),
     };
-    let grows = |title, lines| Panel { title, across: "million numbers", by_factors: false, lines };
-    picture(&[
-        cost(by_numbers, millions, "million numbers", true, many),
-        cost(by_numbers, millions, "million numbers", true, single),
-        cost(by_nodes, nodes, "nodes", false, many),
-        cost(by_nodes, nodes, "nodes", false, single),
-        grows("node memory, MB", one("resident", |point| point.node.memory as f64 / 1e6)),
-        grows("import time, s", one("three replicas", |point| point.import_s)),
+    let size_panel = |title, lines| Panel { title, x_label: "million numbers", log_x: false, lines };
+    render_svg(&[
+        cost_panel(by_numbers, millions, "million numbers", true, batched),
+        cost_panel(by_numbers, millions, "million numbers", true, single),
+        cost_panel(by_nodes, nodes, "nodes", false, batched),
+        cost_panel(by_nodes, nodes, "nodes", false, single),
+        size_panel("node memory, MB", single_line("resident", |point| point.node.memory as f64 / 1e6)),
+        size_panel("import time, s", single_line("three replicas", |point| point.import_s)),
     ])
 }
 
-/// A line for each of these works: what routers and nodes take together.
-fn costs(points: &[Point], across: fn(&Point) -> f64, works: &[&'static str]) -> Vec<Line> {
-    let of = |work: &str, point: &Point| {
-        let cost = point.checks.iter().find(|cost| cost.work == work)?;
-        Some((across(point), cost.router_us + cost.nodes_us))
+/// Returns one line per workload, showing the combined CPU time of routers and nodes.
+fn cost_lines(points: &[DataPoint], x_value: fn(&DataPoint) -> f64, workloads: &[&'static str]) -> Vec<Line> {
+    let coordinates = |workload: &str, point: &DataPoint| {
+        let cost = point.checks.iter().find(|cost| cost.work == workload)?;
+        Some((x_value(point), cost.router_us + cost.nodes_us))
     };
-    works
+    workloads
         .iter()
-        .map(|work| Line { name: work, at: points.iter().filter_map(|point| of(work, point)).collect() })
+        .map(|workload| Line {
+            name: workload,
+            points: points.iter().filter_map(|point| coordinates(workload, point)).collect(),
+        })
         .collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::growth::Cost;
-    use crate::ours::Taken;
+    use crate::cluster::ResourceUsage;
+    use crate::growth::CheckCost;
 
-    fn point(numbers: u64, nodes: usize) -> Point {
-        let cost = |work| Cost { work, router_us: 0.2, nodes_us: 0.1 };
-        let node = Taken { memory: numbers, ..Taken::default() };
-        Point {
+    fn point(numbers: u64, nodes: usize) -> DataPoint {
+        let cost = |work| CheckCost { work, router_us: 0.2, nodes_us: 0.1 };
+        let node = ResourceUsage { memory: numbers, ..ResourceUsage::default() };
+        DataPoint {
             numbers,
             nodes,
             import_s: 1.0,
@@ -65,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn every_point_is_drawn_in_its_panels_and_nothing_outside_of_numbers() {
+    fn draws_every_point_with_finite_coordinates() {
         let by_numbers = [point(1_000_000, 3), point(10_000_000, 3)];
         let svg = svg(&by_numbers, &[point(10_000_000, 1), point(10_000_000, 2), point(10_000_000, 3)]);
         assert_eq!(svg.matches("<circle").count(), 3 * 2 + 3 * 3 + 2 + 2);

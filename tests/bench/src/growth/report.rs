@@ -1,68 +1,68 @@
-//! The tables.
+//! Reports the growth benchmark as Markdown tables, JSON and SVG.
 
 use anyhow::{Context, Result};
 use serde::Serialize;
 
-use super::{NODES, NUMBERS, Point, plot};
+use super::{DataPoint, FIXED_LIST_SIZE, FIXED_NODE_COUNT, plot};
 use crate::args::GrowthArgs;
-use crate::report::{circumstances, print, replace, thousands};
+use crate::report::{describe_run, print, replace_section, thousands};
 
-/// The section of documents that this writes.
+/// The name of the Markdown section that the tables replace.
 const SECTION: &str = "growth";
-/// Replicas of each number, where there are as many nodes.
+/// The replication factor, if the cluster has enough nodes.
 const REPLICAS: usize = 3;
 
 #[derive(Serialize)]
-struct Figures<'a> {
+struct GrowthReport<'a> {
     circumstances: String,
-    by_numbers: &'a [Point],
-    by_nodes: &'a [Point],
+    by_numbers: &'a [DataPoint],
+    by_nodes: &'a [DataPoint],
 }
 
-/// Prints the tables, and writes the files that were asked for.
-pub fn write(args: &GrowthArgs, by_numbers: &[Point], by_nodes: &[Point]) -> Result<()> {
-    let circumstances = circumstances();
+/// Prints the tables and writes the requested files.
+pub fn write(args: &GrowthArgs, by_numbers: &[DataPoint], by_nodes: &[DataPoint]) -> Result<()> {
+    let circumstances = describe_run();
     let section = format!(
-        "{circumstances}\n\nBy list size, on {NODES} nodes that each store all numbers:\n\n{}\nBy node count, with {} numbers:\n\n{}",
+        "{circumstances}\n\nBy list size, on {FIXED_NODE_COUNT} nodes that each store all numbers:\n\n{}\nBy node count, with {} numbers:\n\n{}",
         table(by_numbers, |point| thousands(point.numbers as f64), "numbers"),
-        thousands(NUMBERS as f64),
+        thousands(FIXED_LIST_SIZE as f64),
         table(by_nodes, |point| point.nodes.to_string(), "nodes"),
     );
     print(&section);
     if let Some(path) = &args.json {
-        let figures = Figures { circumstances, by_numbers, by_nodes };
-        let text = serde_json::to_string_pretty(&figures)? + "\n";
+        let report = GrowthReport { circumstances, by_numbers, by_nodes };
+        let text = serde_json::to_string_pretty(&report)? + "\n";
         std::fs::write(path, text).with_context(|| format!("write {}", path.display()))?;
     }
     if let Some(path) = &args.svg {
         std::fs::write(path, plot::svg(by_numbers, by_nodes)).with_context(|| format!("write {}", path.display()))?;
     }
     match &args.markdown {
-        Some(path) => replace(path, SECTION, &section),
+        Some(path) => replace_section(path, SECTION, &section),
         None => Ok(()),
     }
 }
 
-fn table(points: &[Point], of: impl Fn(&Point) -> String, what: &str) -> String {
-    let works: Vec<&str> =
+fn table(points: &[DataPoint], row_label: impl Fn(&DataPoint) -> String, heading: &str) -> String {
+    let workloads: Vec<&str> =
         points.first().map_or_else(Vec::new, |point| point.checks.iter().map(|cost| cost.work).collect());
-    let costs: String = works.iter().map(|work| format!(" {work}: router, nodes |")).collect();
+    let costs: String = workloads.iter().map(|workload| format!(" {workload}: router, nodes |")).collect();
     let mut text = format!(
-        "| {what} | import | million/s | restart | node memory | bytes per number | node peak | node disk | router peak | idle CPU: router, nodes |{costs}\n"
+        "| {heading} | import | million/s | restart | node memory | bytes per number | node peak | node disk | router peak | idle CPU: router, nodes |{costs}\n"
     );
-    text.push_str(&"| --- ".repeat(10 + works.len()));
+    text.push_str(&"| --- ".repeat(10 + workloads.len()));
     text.push_str("|\n");
     for point in points {
         let costs: String =
             point.checks.iter().map(|cost| format!(" {:.2}, {:.2} µs |", cost.router_us, cost.nodes_us)).collect();
         text.push_str(&format!(
             "| {} | {:.1} s | {:.1} | {:.1} s | {} MB | {:.2} | {} MB | {} MB | {} MB | {:.0}%, {:.0}% |{costs}\n",
-            of(point),
+            row_label(point),
             point.import_s,
             point.numbers as f64 / point.import_s / 1e6,
             point.restart_s,
             point.node.memory / 1_000_000,
-            point.bytes_a_number(),
+            point.bytes_per_number(),
             point.node.peak / 1_000_000,
             point.node.disk / 1_000_000,
             point.router.peak / 1_000_000,
@@ -73,12 +73,12 @@ fn table(points: &[Point], of: impl Fn(&Point) -> String, what: &str) -> String 
     text
 }
 
-// === impl Point ===
+// === impl DataPoint ===
 
-impl Point {
-    /// Resident memory of all nodes for each number that they hold, but for what they take without any.
-    fn bytes_a_number(&self) -> f64 {
-        let held = self.numbers as f64 * self.nodes.min(REPLICAS) as f64;
-        self.node.memory_of_all.saturating_sub(self.node_empty * self.nodes as u64) as f64 / held
+impl DataPoint {
+    /// The nodes' resident memory per stored copy of a number, excluding the memory of empty nodes.
+    fn bytes_per_number(&self) -> f64 {
+        let stored = self.numbers as f64 * self.nodes.min(REPLICAS) as f64;
+        self.node.memory_of_all.saturating_sub(self.node_empty * self.nodes as u64) as f64 / stored
     }
 }

@@ -1,6 +1,7 @@
-//! What a company's own opt-outs or exemptions cost, ever more of them on three replicas: adding, finding, checking and keeping them.
+//! Benchmarks adding, searching, checking and storing a growing number of entries (opt-outs or exemptions) on 3
+//! replicas.
 //!
-//! Nothing is bound to a core, as in [`growth`](crate::growth).
+//! As in [`growth`](crate::growth), no process is pinned to a core.
 
 mod report;
 
@@ -10,155 +11,170 @@ use anyhow::{Context, Result, ensure};
 use dnc_core::generate::{NationalList, Random};
 use dnc_core::number::PhoneNumber;
 use dnc_load::Query;
-use dnc_tests::cluster::Size;
+use dnc_tests::cluster::ClusterSize;
 use futures::FutureExt;
 
 use crate::args::OptOutsArgs;
-use crate::drawn::Drawn;
+use crate::cluster::{BenchCluster, BulkAdd, CheckMode, EntryClient, EntryKind, SearchField, timed};
 use crate::lists;
-use crate::ours::{Bulk, By, Entries, How, Kind, Ours, timed};
+use crate::queries::QueryPool;
 
-/// Seed of everything.
+/// Seed for the entries and the queries.
 const SEED: u64 = 1;
-/// Single entries on an idle cluster.
-const SINGLES: u64 = 300;
-/// Most entries of a bulk beside which numbers are checked, or single entries added.
-const BESIDE: u64 = 200_000;
-/// Between these. Without a pause most of them would be sent while the cluster happens to be quick.
-const PAUSE: Duration = Duration::from_millis(10);
+/// The number of single adds that are timed on an idle cluster.
+const SINGLE_ADD_COUNT: u64 = 300;
+/// The maximum size of a bulk add that runs in the background while single checks or adds are timed.
+const MAX_BACKGROUND_ENTRIES: u64 = 200_000;
+/// Pauses between timed requests. Without them, most samples would be taken while the cluster happens to be fast.
+const ADD_PAUSE: Duration = Duration::from_millis(10);
 const CHECK_PAUSE: Duration = Duration::from_millis(1);
-/// How often a search is repeated.
-const SEARCHES: usize = 9;
-/// How many numbers are drawn for checks.
-const ASKED: usize = 100_000;
-/// Numbers of a packed check.
-const BULK: usize = 1_000;
+const SEARCH_SAMPLES: usize = 9;
+/// How many numbers are sampled for checks.
+const QUERY_COUNT: usize = 100_000;
+const PACKED_CHECK_SIZE: usize = 1_000;
 /// How long each kind of check is measured.
 const WINDOW: Duration = Duration::from_secs(3);
 
-/// What so many opt-outs cost.
+/// The measurements for one entry count.
 #[derive(Clone, Debug, serde::Serialize)]
-pub struct Point {
-    /// How many there are.
-    held: u64,
-    /// Since the point before: opt-outs a second, and the time that all processes kept a processor busy for each of them.
+pub struct DataPoint {
+    /// The number of stored entries.
+    #[serde(rename = "held")]
+    entry_count: u64,
+    /// Bulk add throughput since the previous data point, and the CPU time of routers and nodes per entry.
     bulk_per_second: f64,
     bulk_us: f64,
-    /// Entries a second of a bulk that was sent before.
-    again_per_second: f64,
-    /// Single checks, milliseconds: on an idle cluster, and while entries come in bulk at its full rate.
-    check_alone: Times,
-    check_beside: Times,
-    /// One after the other, milliseconds: on an idle cluster, and while others come in bulk.
-    alone: Times,
-    beside: Times,
-    /// Those that came in bulk meanwhile, a second.
-    bulk_beside_per_second: f64,
-    /// A page of 1,000, milliseconds.
+    /// Entries per second when the same bulk add is sent again.
+    #[serde(rename = "again_per_second")]
+    duplicates_per_second: f64,
+    /// Single checks on an idle cluster, and during a bulk add at full speed.
+    #[serde(rename = "check_alone")]
+    check_idle: Latency,
+    #[serde(rename = "check_beside")]
+    check_during_bulk: Latency,
+    /// Sequential single adds on an idle cluster, and during a bulk add.
+    #[serde(rename = "alone")]
+    add_idle: Latency,
+    #[serde(rename = "beside")]
+    add_during_bulk: Latency,
+    /// The throughput of that bulk add.
+    #[serde(rename = "bulk_beside_per_second")]
+    background_bulk_per_second: f64,
+    /// The median latency of a search for one page of 1,000 entries.
     by_prefix_ms: f64,
     by_text_ms: f64,
     export_per_second: f64,
-    /// Processor time of a packed check, microseconds: of numbers without an opt-out, and of those with one.
+    /// CPU time per number in a `PackedCheck`, for numbers without an entry and with one.
     miss_us: f64,
     hit_us: f64,
-    /// From the start of all processes until all of them serve, seconds.
+    /// Seconds from starting all processes until all are ready.
     restart_s: f64,
-    /// Of the node that takes most: memory at its peak and after the restart, and disk.
+    /// The maximum over all nodes, in bytes: peak memory, memory after the restart, and disk usage.
     node_peak: u64,
     node_memory: u64,
     node_disk: u64,
 }
 
-/// How long something took.
+/// Latency percentiles.
 #[derive(Clone, Copy, Debug, serde::Serialize)]
-pub struct Times {
+pub struct Latency {
     p50_ms: f64,
     p99_ms: f64,
 }
 
-/// Numbers that get an entry, in an order that looks random, and others.
-struct Numbers<'l> {
+/// Supplies numbers for new entries in pseudorandom order, and queries for numbers with and without an entry.
+struct NumberSource<'l> {
     list: &'l NationalList,
-    next: Box<dyn Iterator<Item = PhoneNumber> + 'l>,
-    /// How many have one, and some of them.
-    held: u64,
-    entered: Vec<PhoneNumber>,
+    unused: Box<dyn Iterator<Item = PhoneNumber> + 'l>,
+    /// How many numbers have an entry.
+    entry_count: u64,
+    used_sample: Vec<PhoneNumber>,
 }
 
-/// Measures all points, and reports.
+/// Runs the benchmark and writes the reports.
 pub async fn run(args: &OptOutsArgs) -> Result<()> {
-    ensure!(args.sizes.is_sorted(), "--sizes go up");
-    let most = args.sizes.last().context("--sizes names no size")?;
-    let list = NationalList::new(SEED, most + BESIDE).context("read --sizes")?;
-    let mut numbers = Numbers { list: &list, next: Box::new(list.shuffled()), held: 0, entered: Vec::new() };
-    let mut ours = Ours::of(Size { meta: 1, nodes: 3, routers: 1 }).await.context("start the cluster")?;
+    ensure!(args.sizes.is_sorted(), "--sizes must be in ascending order");
+    let max_size = args.sizes.last().context("--sizes is empty")?;
+    let list = NationalList::new(SEED, max_size + MAX_BACKGROUND_ENTRIES).context("read --sizes")?;
+    let mut numbers =
+        NumberSource { list: &list, unused: Box::new(list.shuffled()), entry_count: 0, used_sample: Vec::new() };
+    let mut cluster = BenchCluster::start_with_size(ClusterSize { meta: 1, nodes: 3, routers: 1 })
+        .await
+        .context("start the cluster")?;
     // CLEAR needs a list that covers the number.
-    let folder = tempfile::Builder::new().prefix("dnc-bench-").tempdir()?;
-    let file = folder.path().join("list.txt");
+    let dir = tempfile::Builder::new().prefix("dnc-bench-").tempdir()?;
+    let file = dir.path().join("list.txt");
     match args.kind {
-        Kind::OptOuts => std::fs::write(&file, "201,5550100\n")?,
-        // All are listed, so that CLEAR shows that the exemption was found.
-        Kind::Exemptions => lists::whole(&list, &file)?,
+        EntryKind::OptOuts => std::fs::write(&file, "201,5550100\n")?,
+        // List every number, so that CLEAR proves that its exemption was found.
+        EntryKind::Exemptions => lists::write_full(&list, &file)?,
     }
-    ours.load(&file).await?;
+    cluster.import_full_list(&file).await?;
     let mut points = Vec::new();
     for size in &args.sizes {
-        let point = point(&mut ours, &mut numbers, args.kind, *size).await;
+        let point = measure_point(&mut cluster, &mut numbers, args.kind, *size).await;
         let point = point.with_context(|| format!("measure {size} entries"))?;
-        crate::report::say(format_args!("{point:?}"));
+        crate::report::log(format_args!("{point:?}"));
         points.push(point);
     }
-    ours.end()?;
+    cluster.finish()?;
     report::write(args, &points)
 }
 
-/// Adds entries until there are so many, and measures.
-async fn point(ours: &mut Ours, numbers: &mut Numbers<'_>, kind: Kind, size: u64) -> Result<Point> {
-    let missing = size.saturating_sub(numbers.held + SINGLES).max(3);
-    let later = BESIDE.min(missing / 3);
-    let new = numbers.enter(missing - 2 * later);
+/// Grows the cluster to `size` entries and takes all measurements.
+async fn measure_point(
+    cluster: &mut BenchCluster,
+    numbers: &mut NumberSource<'_>,
+    kind: EntryKind,
+    size: u64,
+) -> Result<DataPoint> {
+    let missing = size.saturating_sub(numbers.entry_count + SINGLE_ADD_COUNT).max(3);
+    let background_size = MAX_BACKGROUND_ENTRIES.min(missing / 3);
+    let new = numbers.allocate(missing - 2 * background_size);
     let count = new.len() as f64;
-    let before = ours.busy()?;
-    let took = ours.add_bulk(Bulk::of(kind, new)).await?;
-    let busy = ours.busy()? - before;
+    let before = cluster.cpu_time()?;
+    let elapsed = cluster.add_bulk(BulkAdd::new(kind, new)).await?;
+    let cpu = cluster.cpu_time()? - before;
     let (bulk_per_second, bulk_us) =
-        (count / took.as_secs_f64(), (busy.routers + busy.nodes).as_secs_f64() * 1e6 / count);
+        (count / elapsed.as_secs_f64(), (cpu.routers + cpu.nodes).as_secs_f64() * 1e6 / count);
 
-    let entries = ours.entries(kind)?;
-    let mut asked = numbers.others().into_iter().cycle();
-    let mut check = async || entries.check(asked.next().expect("they go round").digits).await;
-    // It opens the connection.
+    let client = cluster.entry_client(kind)?;
+    let mut queries = numbers.miss_queries().into_iter().cycle();
+    let mut check = async || client.check(queries.next().expect("the iterator is endless").digits).await;
+    // Open the connection before timing starts.
     check().await?;
-    let bulk = Bulk::of(kind, numbers.enter(later));
-    let (check_beside, _) = beside(ours.add_bulk(bulk.clone()), CHECK_PAUSE, &mut check).await?;
-    let again_per_second = later as f64 / ours.add_bulk(bulk).await?.as_secs_f64();
+    let bulk = BulkAdd::new(kind, numbers.allocate(background_size));
+    let (check_during_bulk, _) = sample_during(cluster.add_bulk(bulk.clone()), CHECK_PAUSE, &mut check).await?;
+    let duplicates_per_second = background_size as f64 / cluster.add_bulk(bulk).await?.as_secs_f64();
 
-    let (by_prefix_ms, by_text_ms) = (search(&entries, By::Prefix).await?, search(&entries, By::Text).await?);
-    let mut alone = Vec::new();
-    for number in numbers.enter(SINGLES) {
-        alone.push(timed(entries.add(number)).await?);
+    let (by_prefix_ms, by_text_ms) =
+        (measure_search(&client, SearchField::Prefix).await?, measure_search(&client, SearchField::Text).await?);
+    let mut add_idle = Vec::new();
+    for number in numbers.allocate(SINGLE_ADD_COUNT) {
+        add_idle.push(timed(client.add(number)).await?);
     }
-    let bulk = ours.add_bulk(Bulk::of(kind, numbers.enter(later)));
-    let (added_beside, took) = beside(bulk, PAUSE, async || entries.add(numbers.enter(1)[0]).await).await?;
+    let bulk = cluster.add_bulk(BulkAdd::new(kind, numbers.allocate(background_size)));
+    let (add_during_bulk, elapsed) =
+        sample_during(bulk, ADD_PAUSE, async || client.add(numbers.allocate(1)[0]).await).await?;
 
-    let export_per_second = numbers.held as f64 / timed(entries.export(numbers.held)).await?.as_secs_f64();
-    let miss_us = checks(ours, numbers.others()).await?;
-    let hit_us = checks(ours, numbers.entered(kind)).await?;
-    let nothing = tokio::time::sleep(WINDOW).map(|()| Ok(WINDOW));
-    let (check_alone, _) = beside(nothing, CHECK_PAUSE, &mut check).await?;
-    let node_peak = ours.taken()?.0.peak;
-    let restart_s = ours.restart().await?.as_secs_f64();
-    let (node, _) = ours.taken()?;
-    Ok(Point {
-        held: size,
+    let export_per_second = numbers.entry_count as f64 / timed(client.export(numbers.entry_count)).await?.as_secs_f64();
+    let miss_us = measure_checks(cluster, numbers.miss_queries()).await?;
+    let hit_us = measure_checks(cluster, numbers.hit_queries(kind)).await?;
+    let idle_period = tokio::time::sleep(WINDOW).map(|()| Ok(WINDOW));
+    let (check_idle, _) = sample_during(idle_period, CHECK_PAUSE, &mut check).await?;
+    let node_peak = cluster.resource_usage()?.0.peak;
+    let restart_s = cluster.restart().await?.as_secs_f64();
+    let (node, _) = cluster.resource_usage()?;
+    Ok(DataPoint {
+        entry_count: size,
         bulk_per_second,
         bulk_us,
-        again_per_second,
-        check_alone: Times::of(&check_alone),
-        check_beside: Times::of(&check_beside),
-        alone: Times::of(&alone),
-        beside: Times::of(&added_beside),
-        bulk_beside_per_second: later as f64 / took.as_secs_f64(),
+        duplicates_per_second,
+        check_idle: Latency::from_samples(&check_idle),
+        check_during_bulk: Latency::from_samples(&check_during_bulk),
+        add_idle: Latency::from_samples(&add_idle),
+        add_during_bulk: Latency::from_samples(&add_during_bulk),
+        background_bulk_per_second: background_size as f64 / elapsed.as_secs_f64(),
         by_prefix_ms,
         by_text_ms,
         export_per_second,
@@ -171,67 +187,72 @@ async fn point(ours: &mut Ours, numbers: &mut Numbers<'_>, kind: Kind, size: u64
     })
 }
 
-/// Does something again and again while a bulk comes in; how long it took each time, and the bulk.
-async fn beside(
+/// Calls `request` repeatedly until `bulk` finishes. Returns the latency of each call and the duration of `bulk`.
+async fn sample_during(
     bulk: impl Future<Output = Result<Duration>>,
     pause: Duration,
-    mut single: impl AsyncFnMut() -> Result<()>,
+    mut request: impl AsyncFnMut() -> Result<()>,
 ) -> Result<(Vec<Duration>, Duration)> {
     let mut bulk = std::pin::pin!(bulk);
-    let mut took = Vec::new();
+    let mut latencies = Vec::new();
     loop {
-        if let Ok(done) = tokio::time::timeout(pause, &mut bulk).await {
-            return Ok((took, done?));
+        if let Ok(result) = tokio::time::timeout(pause, &mut bulk).await {
+            return Ok((latencies, result?));
         }
-        took.push(timed(single()).await?);
+        latencies.push(timed(request()).await?);
     }
 }
 
-/// How long a search takes, milliseconds.
-async fn search(entries: &Entries, by: By) -> Result<f64> {
-    let mut took = Vec::new();
-    for _ in 0..SEARCHES {
-        took.push(timed(entries.search(by)).await?);
+/// Returns the median search latency in milliseconds.
+async fn measure_search(client: &EntryClient, field: SearchField) -> Result<f64> {
+    let mut latencies = Vec::new();
+    for _ in 0..SEARCH_SAMPLES {
+        latencies.push(timed(client.search(field)).await?);
     }
-    Ok(Times::of(&took).p50_ms)
+    Ok(Latency::from_samples(&latencies).p50_ms)
 }
 
-/// Processor time of each of these numbers when they are checked, microseconds.
-async fn checks(ours: &Ours, asked: Vec<Query>) -> Result<f64> {
-    let before = ours.busy()?;
-    let rate = ours.ask(How::Packed(BULK), &mut Drawn::of(asked), WINDOW).await?;
-    let busy = ours.busy()? - before;
-    Ok((busy.routers + busy.nodes).as_secs_f64() * 1e6 / rate.all as f64)
+/// Returns the CPU time per checked number in microseconds.
+async fn measure_checks(cluster: &BenchCluster, queries: Vec<Query>) -> Result<f64> {
+    let before = cluster.cpu_time()?;
+    let rate =
+        cluster.measure(CheckMode::Packed(PACKED_CHECK_SIZE), &mut QueryPool::from_queries(queries), WINDOW).await?;
+    let cpu = cluster.cpu_time()? - before;
+    Ok((cpu.routers + cpu.nodes).as_secs_f64() * 1e6 / rate.total_numbers as f64)
 }
 
-// === impl Numbers ===
+// === impl NumberSource ===
 
-impl Numbers<'_> {
-    /// So many that get an entry next.
-    fn enter(&mut self, count: u64) -> Vec<PhoneNumber> {
-        let new: Vec<PhoneNumber> = self.next.by_ref().take(usize::try_from(count).expect("a length")).collect();
-        self.held += new.len() as u64;
-        self.entered.extend(new.iter().step_by(new.len() / ASKED + 1));
+impl NumberSource<'_> {
+    /// Takes `count` unused numbers. The caller must add an entry for each.
+    fn allocate(&mut self, count: u64) -> Vec<PhoneNumber> {
+        let new: Vec<PhoneNumber> =
+            self.unused.by_ref().take(usize::try_from(count).expect("the count fits in usize")).collect();
+        self.entry_count += new.len() as u64;
+        self.used_sample.extend(new.iter().step_by(new.len() / QUERY_COUNT + 1));
         new
     }
 
-    fn entered(&self, kind: Kind) -> Vec<Query> {
-        self.entered.iter().map(|number| Query { digits: number.to_u64(), listed: kind == Kind::OptOuts }).collect()
+    fn hit_queries(&self, kind: EntryKind) -> Vec<Query> {
+        self.used_sample
+            .iter()
+            .map(|number| Query { digits: number.to_u64(), listed: kind == EntryKind::OptOuts })
+            .collect()
     }
 
-    fn others(&self) -> Vec<Query> {
+    fn miss_queries(&self) -> Vec<Query> {
         let mut random = Random::for_worker(SEED, 1);
-        (0..ASKED).map(|_| Query { digits: self.list.miss(&mut random).to_u64(), listed: false }).collect()
+        (0..QUERY_COUNT).map(|_| Query { digits: self.list.miss(&mut random).to_u64(), listed: false }).collect()
     }
 }
 
-// === impl Times ===
+// === impl Latency ===
 
-impl Times {
-    fn of(took: &[Duration]) -> Self {
-        let mut ms: Vec<f64> = took.iter().map(|one| one.as_secs_f64() * 1e3).collect();
+impl Latency {
+    fn from_samples(latencies: &[Duration]) -> Self {
+        let mut ms: Vec<f64> = latencies.iter().map(|latency| latency.as_secs_f64() * 1e3).collect();
         ms.sort_by(f64::total_cmp);
-        let at = |share: f64| ms.get((ms.len() as f64 * share) as usize).copied().unwrap_or(f64::NAN);
-        Self { p50_ms: at(0.5), p99_ms: at(0.99) }
+        let quantile = |fraction: f64| ms.get((ms.len() as f64 * fraction) as usize).copied().unwrap_or(f64::NAN);
+        Self { p50_ms: quantile(0.5), p99_ms: quantile(0.99) }
     }
 }

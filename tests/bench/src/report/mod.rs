@@ -1,6 +1,6 @@
-//! What came out: on the terminal, as JSON, and as a section of a document.
+//! Reports benchmark results on the terminal, as JSON, and as a section of a Markdown file.
 
-mod measured;
+mod summary;
 mod table;
 
 use std::fmt::Display;
@@ -10,8 +10,8 @@ use std::process::Command;
 use anyhow::{Context, Result};
 use serde::Serialize;
 
-use self::measured::Measurement;
-pub use self::measured::Samples;
+use self::summary::Measurement;
+pub use self::summary::Samples;
 use crate::args::Args;
 use crate::plan::Cell;
 use crate::setup::Setup;
@@ -21,7 +21,7 @@ const SECTION: &str = "bench-compare";
 
 /// The results of a comparison, and its conditions.
 #[derive(Serialize)]
-struct Figures {
+struct ComparisonReport {
     setups: Vec<Setup>,
     results: Vec<Measurement>,
     memory_bytes: Vec<(String, u64)>,
@@ -35,13 +35,13 @@ struct Figures {
     seconds: f64,
 }
 
-/// Says how far it is.
-#[allow(clippy::print_stderr, reason = "whoever started it looks there")]
-pub fn say(what: impl Display) {
-    eprintln!("{what}");
+/// Prints a progress or error message to stderr.
+#[allow(clippy::print_stderr, reason = "progress messages go to stderr")]
+pub fn log(message: impl Display) {
+    eprintln!("{message}");
 }
 
-/// Prints the table, and writes the files that were asked for.
+/// Prints the table and writes the requested files.
 pub fn write(
     args: &Args,
     cells: &[Cell],
@@ -49,63 +49,63 @@ pub fn write(
     memory: &[(String, u64)],
     versions: &[String],
 ) -> Result<()> {
-    let figures = Figures {
+    let report = ComparisonReport {
         setups: Setup::selected(args)
             .into_iter()
             .filter(|setup| cells.iter().any(|cell| cell.setup == *setup))
             .collect(),
-        results: cells.iter().map(|cell| Measurement::of(cell, samples)).collect(),
+        results: cells.iter().map(|cell| Measurement::for_cell(cell, samples)).collect(),
         memory_bytes: memory.to_vec(),
-        machine: machine(),
+        machine: describe_machine(),
         note: args.note.clone(),
         date: dnc_tests::numbers::today().to_string(),
-        commit: build(),
+        commit: describe_build(),
         versions: versions.to_vec(),
         numbers: args.numbers,
         rounds: args.rounds,
         seconds: args.seconds,
     };
-    let section = table::section(&figures);
+    let section = table::section(&report);
     print(&section);
     if let Some(path) = &args.json {
-        let text = serde_json::to_string_pretty(&figures)? + "\n";
+        let text = serde_json::to_string_pretty(&report)? + "\n";
         std::fs::write(path, text).with_context(|| format!("write {}", path.display()))?;
     }
     if let Some(path) = &args.markdown {
-        replace(path, SECTION, &section)?;
+        replace_section(path, SECTION, &section)?;
     }
     Ok(())
 }
 
-/// Prints what was asked for.
-#[allow(clippy::print_stdout, reason = "it is what was asked for")]
+/// Prints results to stdout.
+#[allow(clippy::print_stdout, reason = "the results are the program's output")]
 pub fn print(text: &str) {
     println!("{text}");
 }
 
-/// Puts a section between its marks.
-pub fn replace(path: &Path, name: &str, section: &str) -> Result<()> {
-    let (begin, end) = (format!("<!-- {name} -->"), format!("<!-- /{name} -->"));
-    let replaced = || -> Result<()> {
+/// Replaces the text between `<!-- name -->` and `<!-- /name -->` in a Markdown file.
+pub fn replace_section(path: &Path, name: &str, section: &str) -> Result<()> {
+    let (start, end) = (format!("<!-- {name} -->"), format!("<!-- /{name} -->"));
+    let rewrite = || -> Result<()> {
         let text = std::fs::read_to_string(path)?;
-        let (before, rest) = text.split_once(&begin).with_context(|| format!("there is no line {begin}"))?;
+        let (before, rest) = text.split_once(&start).with_context(|| format!("there is no line {start}"))?;
         let (_, after) = rest.split_once(&end).with_context(|| format!("there is no line {end}"))?;
-        Ok(std::fs::write(path, format!("{before}{begin}\n\n{section}\n{end}{after}"))?)
+        Ok(std::fs::write(path, format!("{before}{start}\n\n{section}\n{end}{after}"))?)
     };
-    replaced().with_context(|| format!("write {}", path.display()))
+    rewrite().with_context(|| format!("write {}", path.display()))
 }
 
-/// When, of what and on what something was measured.
-pub fn circumstances() -> String {
-    format!("{}, commit {}, {}.", dnc_tests::numbers::today(), build(), machine())
+/// Describes the date, commit and machine of this run.
+pub fn describe_run() -> String {
+    format!("{}, commit {}, {}.", dnc_tests::numbers::today(), describe_build(), describe_machine())
 }
 
-/// A number with commas.
+/// Formats a rounded number with thousands separators.
 pub fn thousands(value: f64) -> String {
     let digits = format!("{value:.0}");
     let mut text = String::new();
-    for (at, digit) in digits.chars().enumerate() {
-        if at > 0 && (digits.len() - at).is_multiple_of(3) {
+    for (index, digit) in digits.chars().enumerate() {
+        if index > 0 && (digits.len() - index).is_multiple_of(3) {
             text.push(',');
         }
         text.push(digit);
@@ -113,7 +113,7 @@ pub fn thousands(value: f64) -> String {
     text
 }
 
-fn machine() -> String {
+fn describe_machine() -> String {
     let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default();
     let cpus = read("/proc/cpuinfo");
     let models: Vec<&str> = cpus.lines().filter_map(|line| line.strip_prefix("model name")).collect();
@@ -126,14 +126,14 @@ fn machine() -> String {
     format!("{} cores of {model}, {} GiB", models.len(), kib >> 20)
 }
 
-/// The commit, and whether the binary is the one that `make pgo` leaves.
-fn build() -> String {
-    let is_guided = dnc_tests::binary::dnc().is_ok_and(|binary| binary.ends_with("pgo/dnc"));
-    if is_guided { format!("{}, built by `make pgo`", commit()) } else { commit() }
+/// Describes the commit, and whether `make pgo` built the binary.
+fn describe_build() -> String {
+    let is_pgo = dnc_tests::binary::dnc().is_ok_and(|binary| binary.ends_with("pgo/dnc"));
+    if is_pgo { format!("{}, built by `make pgo`", commit()) } else { commit() }
 }
 
 fn commit() -> String {
-    let git = |arguments: &[&str]| said("git", arguments);
+    let git = |arguments: &[&str]| command_output("git", arguments);
     match git(&["rev-parse", "--short=12", "HEAD"]) {
         Some(commit)
             if git(&["status", "--porcelain", "--untracked-files=no"]).is_some_and(|changes| !changes.is_empty()) =>
@@ -145,9 +145,9 @@ fn commit() -> String {
     }
 }
 
-fn said(program: &str, arguments: &[&str]) -> Option<String> {
-    let said = Command::new(program).args(arguments).output().ok().filter(|said| said.status.success())?;
-    Some(String::from_utf8_lossy(&said.stdout).trim().to_owned())
+fn command_output(program: &str, arguments: &[&str]) -> Option<String> {
+    let output = Command::new(program).args(arguments).output().ok().filter(|output| output.status.success())?;
+    Some(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
 #[cfg(test)]
@@ -155,15 +155,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_section_replaces_the_one_before_and_nothing_else() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("doc.md");
-        std::fs::write(&path, "a\n<!-- x -->\nold\n<!-- /x -->\nb\n").expect("written");
+    fn replace_section_changes_only_text_between_markers() {
+        let dir = tempfile::tempdir().expect("create a temp dir");
+        let path = dir.path().join("doc.md");
+        std::fs::write(&path, "a\n<!-- x -->\nold\n<!-- /x -->\nb\n").expect("write the file");
         for _ in 0..2 {
-            replace(&path, "x", "new\n").expect("replaced");
+            replace_section(&path, "x", "new\n").expect("replace the section");
         }
-        assert_eq!(std::fs::read_to_string(&path).expect("there"), "a\n<!-- x -->\n\nnew\n\n<!-- /x -->\nb\n");
-        std::fs::write(&path, "no marks").expect("written");
-        assert!(replace(&path, "x", "new").is_err());
+        assert_eq!(std::fs::read_to_string(&path).expect("read the file"), "a\n<!-- x -->\n\nnew\n\n<!-- /x -->\nb\n");
+        std::fs::write(&path, "no marks").expect("write the file");
+        assert!(replace_section(&path, "x", "new").is_err());
     }
 }

@@ -1,28 +1,28 @@
 //! Formats a comparison as Markdown: one column for each setup, and one group of rows for each workload.
 
-use super::measured::{Comparison, Measurement, Medians};
-use super::{Figures, thousands};
+use super::summary::{Comparison, Measurement, Medians};
+use super::{ComparisonReport, thousands};
 
 /// The table, with its conditions and legend.
-pub fn section(figures: &Figures) -> String {
-    let Figures { rounds, seconds, date, commit, machine, .. } = figures;
-    let numbers = thousands(figures.numbers as f64);
+pub fn section(report: &ComparisonReport) -> String {
+    let ComparisonReport { rounds, seconds, date, commit, machine, .. } = report;
+    let numbers = thousands(report.numbers as f64);
     let sentences = [
         format!("{numbers} listed numbers; medians of {rounds} rounds of {seconds} s"),
         format!("{date}, commit {commit}, {machine}"),
-        figures.versions.join(", "),
-        figures.note.clone(),
+        report.versions.join(", "),
+        report.note.clone(),
     ];
     let sentences: Vec<_> = sentences.into_iter().filter(|sentence| !sentence.is_empty()).collect();
     let legend: String =
-        figures.setups.iter().map(|setup| format!("- **{}**: {}\n", setup.name, setup.description())).collect();
-    let setups: Vec<_> = figures.setups.iter().map(|setup| setup.name).collect();
-    let per_number = |(name, bytes): &(String, u64)| format!("{name} {:.1}", *bytes as f64 / figures.numbers as f64);
-    let memory: Vec<_> = figures.memory_bytes.iter().map(per_number).collect();
+        report.setups.iter().map(|setup| format!("- **{}**: {}\n", setup.name, setup.description())).collect();
+    let setups: Vec<_> = report.setups.iter().map(|setup| setup.name).collect();
+    let per_number = |(name, bytes): &(String, u64)| format!("{name} {:.1}", *bytes as f64 / report.numbers as f64);
+    let memory: Vec<_> = report.memory_bytes.iter().map(per_number).collect();
     format!(
         "{}.\n\n{legend}\n{}\nMemory in bytes per listed number (for a cluster, the resident memory of all processes): {}.\n",
         sentences.join(". "),
-        table(&setups, &figures.results),
+        table(&setups, &report.results),
         memory.join("; ")
     )
 }
@@ -59,12 +59,12 @@ fn time(us: f64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::measured::tests::measured;
+    use super::super::summary::tests::summarize;
     use super::*;
 
     #[test]
     fn each_setup_has_a_column_and_each_comparison_a_row() {
-        let results = measured("--production --only rest_gate", &[&[2_000.0], &[4_000.0], &[500.0], &[2_500.0]]);
+        let results = summarize("--production --only rest_gate", &[&[2_000.0], &[4_000.0], &[500.0], &[2_500.0]]);
         let expected = "\
 | workload | compared with | baseline | production |
 | --- | --- | --- | --- |

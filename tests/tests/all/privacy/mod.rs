@@ -1,11 +1,11 @@
-//! A thousand numbers go through every door, well written and not, while a node dies; none of them is in anything that processes put out
-//! for others than their callers: logs, metrics, traces, names of files, errors about other numbers.
+//! Tests that phone numbers do not leak. Sends 1,000 canary numbers, well-formed and malformed, to every endpoint while
+//! a node crashes. None may appear in logs, metrics, traces, file names, or errors about other numbers.
 
-mod doors;
-mod many;
-mod marked;
+mod bulk;
+mod canaries;
 mod origin;
-mod rare;
+mod requests;
+mod sampled;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -13,120 +13,137 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use dnc_tests::cluster::{Audited, Cluster, Loopback, Place, Places, READY_LIMIT, Size, Victim};
-use dnc_tests::traces::Traces;
+use dnc_tests::cluster::{
+    Cluster, ClusterEnv, ClusterSize, Loopback, Placement, ProcessRef, READY_TIMEOUT, WithAuditLog,
+};
+use dnc_tests::traces::TraceCollector;
 use dnc_tests::wait::until;
 use tokio::task::JoinSet;
 
-use self::doors::{Door, Told};
-use self::marked::Marked;
+use self::canaries::Canaries;
+use self::requests::{Outcomes, RouterAddrs};
 
-/// Callers at a time.
-const CALLERS: usize = 8;
-/// How long the calls may take, on a machine that is busy.
-const CALLS: Duration = Duration::from_secs(300);
-/// How long processes may take to end, their last traces sent.
-const END: Duration = Duration::from_secs(30);
+const CONCURRENT_CLIENTS: usize = 8;
+/// How long all requests together may take on a busy machine.
+const REQUESTS_TIMEOUT: Duration = Duration::from_secs(300);
+/// How long the processes may take to flush their traces and exit.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Processes that say all that the product itself can say.
-struct Talkative((String, String));
+/// A cluster environment with debug logging. Holds the environment variable that enables trace export.
+struct VerboseEnv((String, String));
 
-// === impl Places for Talkative ===
+// === impl ClusterEnv for VerboseEnv ===
 
-impl Places for Talkative {
-    fn place(&mut self, process: Victim, data: &Path) -> Result<Place> {
-        let mut place = Loopback.place(process, data)?;
-        place.around.variables.extend([self.0.clone(), ("DNC_LOG".into(), "info,dnc=debug".into())]);
-        Ok(place)
+impl ClusterEnv for VerboseEnv {
+    fn place(&mut self, process: ProcessRef, data_dir: &Path) -> Result<Placement> {
+        let mut placement = Loopback.place(process, data_dir)?;
+        placement.options.env_vars.extend([self.0.clone(), ("DNC_LOG".into(), "info,dnc=debug".into())]);
+        Ok(placement)
     }
 }
 
-/// The names of all that is in a folder.
-fn names(folder: &Path, into: &mut String) -> Result<()> {
-    for entry in std::fs::read_dir(folder).with_context(|| format!("look into {}", folder.display()))? {
+/// Appends the names of all files and directories under `dir` to `out`, one per line.
+fn collect_file_names(dir: &Path, out: &mut String) -> Result<()> {
+    for entry in std::fs::read_dir(dir).with_context(|| format!("read directory {}", dir.display()))? {
         let entry = entry?;
-        into.push_str(&entry.file_name().to_string_lossy());
-        into.push('\n');
+        out.push_str(&entry.file_name().to_string_lossy());
+        out.push('\n');
         if entry.file_type()?.is_dir() {
-            names(&entry.path(), into)?;
+            collect_file_names(&entry.path(), out)?;
         }
     }
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_number_leaves_a_process_but_to_who_asked_about_it() -> Result<()> {
-    let (marked, traces) = (Marked::new()?, Traces::start().await?);
-    let mut cluster = Cluster::start_in(Size::default(), &mut Audited(Talkative(traces.variable()), 1)).await?;
+async fn numbers_appear_only_in_responses_about_them() -> Result<()> {
+    let (canaries, traces) = (Canaries::new()?, TraceCollector::start().await?);
+    let mut cluster =
+        Cluster::start_in(ClusterSize::default(), &mut WithAuditLog(VerboseEnv(traces.env_var()), 1)).await?;
     cluster.wait_settled().await?;
-    let door = |index: usize| -> Door { Door { grpc: cluster.routers[index].grpc, rest: cluster.routers[index].http } };
-    let mut told = many::lists(&door(0), &marked).await?;
+    let router = |index: usize| -> RouterAddrs {
+        RouterAddrs { grpc: cluster.routers[index].grpc, rest: cluster.routers[index].http }
+    };
+    let mut outcomes = bulk::import_lists(&router(0), &canaries).await?;
     origin::start(&cluster.router(0).await?).await?;
 
     let done = Arc::new(AtomicUsize::new(0));
-    let mut callers = JoinSet::new();
-    for (at, some) in marked.numbers.chunks(marked.numbers.len().div_ceil(CALLERS)).enumerate() {
-        callers.spawn(doors::one_by_one(door(at % 2), some.to_vec(), Arc::clone(&done)));
+    let mut clients = JoinSet::new();
+    for (index, chunk) in canaries.numbers.chunks(canaries.numbers.len().div_ceil(CONCURRENT_CLIENTS)).enumerate() {
+        clients.spawn(requests::send_each(router(index % 2), chunk.to_vec(), Arc::clone(&done)));
     }
-    let half = marked.numbers.len() / 2;
-    until(CALLS, "half of the calls", || async { Ok((done.load(Ordering::Relaxed) >= half).then_some(())) }).await?;
+    let half = canaries.numbers.len() / 2;
+    until(REQUESTS_TIMEOUT, "half of the requests", || async {
+        Ok((done.load(Ordering::Relaxed) >= half).then_some(()))
+    })
+    .await?;
     cluster.nodes[0].kill9()?;
-    let ended = tokio::time::timeout(CALLS, callers.join_all()).await.context("the calls take too long")?;
-    for of_one in ended {
-        told.add(of_one?);
+    let results = tokio::time::timeout(REQUESTS_TIMEOUT, clients.join_all()).await.context("the requests timed out")?;
+    for result in results {
+        outcomes.merge(result?);
     }
-    let doors = [0, 1].map(|index| Door { grpc: cluster.routers[index].grpc, rest: cluster.routers[index].http });
-    told.add(many::at_once(&doors[0], &marked).await?);
-    cluster.nodes[0].run()?;
-    cluster.wait_ready(READY_LIMIT).await?;
-    told.add(many::at_once(&doors[1], &marked).await?);
-    judge(&told, &marked)?;
+    let routers =
+        [0, 1].map(|index| RouterAddrs { grpc: cluster.routers[index].grpc, rest: cluster.routers[index].http });
+    outcomes.merge(bulk::send_all(&routers[0], &canaries).await?);
+    cluster.nodes[0].spawn()?;
+    cluster.wait_ready(READY_TIMEOUT).await?;
+    outcomes.merge(bulk::send_all(&routers[1], &canaries).await?);
+    verify_outcomes(&outcomes, &canaries)?;
 
     for process in cluster.processes() {
         let metrics = process.get("/metrics").await?;
-        ensure!(metrics.status == 200, "{} shows no metrics", process.name());
-        is_clean(&marked, &format!("a metric of {}", process.name()), &metrics.body)?;
+        ensure!(metrics.status == 200, "{} serves no metrics", process.name());
+        assert_no_leak(&canaries, &format!("a metric of {}", process.name()), &metrics.body)?;
     }
-    // Restarts log too, of what they find.
+    // Restart everything, because processes also log what they recover at startup.
     cluster.kill_all()?;
-    cluster.run_all().await?;
-    let mut found = String::new();
-    names(cluster.folder(), &mut found)?;
-    is_clean(&marked, "the name of a file", found.as_bytes())?;
-    cluster.terminate_all(END).await?;
-    let mut says_all = false;
+    cluster.start_all().await?;
+    let mut file_names = String::new();
+    collect_file_names(cluster.dir(), &mut file_names)?;
+    assert_no_leak(&canaries, "the name of a file", file_names.as_bytes())?;
+    cluster.terminate_all(EXIT_TIMEOUT).await?;
+    let mut has_debug_logs = false;
     for process in cluster.processes() {
         let log = std::fs::read(&process.log)?;
-        says_all |= log.windows(5).any(|word| word == b"DEBUG");
-        is_clean(&marked, &format!("the log of {}", process.name()), &log)?;
+        has_debug_logs |= log.windows(5).any(|window| window == b"DEBUG");
+        assert_no_leak(&canaries, &format!("the log of {}", process.name()), &log)?;
     }
-    ensure!(says_all, "nothing is logged at debug");
-    let traced = traces.taken();
+    ensure!(has_debug_logs, "nothing is logged at debug");
+    let traced = traces.received();
     ensure!(traced.windows(15).any(|name| name == b"add_suppression"), "there are no traces of calls");
-    is_clean(&marked, "a trace", &traced)?;
+    assert_no_leak(&canaries, "a trace", &traced)?;
     cluster.passed()
 }
 
-fn is_clean(marked: &Marked, what: &str, text: &[u8]) -> Result<()> {
-    let found = marked.found(text);
-    let some: Vec<&str> = found.iter().take(5).map(|(_, near)| near.as_str()).collect();
-    ensure!(found.is_empty(), "{} numbers are in {what}:\n{}", found.len(), some.join("\n\n"));
+fn assert_no_leak(canaries: &Canaries, source: &str, text: &[u8]) -> Result<()> {
+    let leaks = canaries.find_all(text);
+    let examples: Vec<&str> = leaks.iter().take(5).map(|(_, context)| context.as_str()).collect();
+    ensure!(leaks.is_empty(), "{} numbers are in {source}:\n{}", leaks.len(), examples.join("\n\n"));
     Ok(())
 }
 
-/// No error names a number that was not asked about, and each door was open.
-fn judge(told: &Told, marked: &Marked) -> Result<()> {
-    let closed: Vec<_> = told.well.iter().filter(|(_, well)| **well == 0).map(|(door, _)| *door).collect();
-    let first = |door: &&'static str| told.errors.iter().find(|error| error.door == *door).map(|error| &error.text);
+/// Fails if an endpoint never succeeded, or if an error contains a number other than the one it is about.
+fn verify_outcomes(outcomes: &Outcomes, canaries: &Canaries) -> Result<()> {
+    let failing: Vec<_> =
+        outcomes.successes.iter().filter(|(_, count)| **count == 0).map(|(endpoint, _)| *endpoint).collect();
+    let first_error = |endpoint: &&'static str| {
+        outcomes.errors.iter().find(|error| error.endpoint == *endpoint).map(|error| &error.text)
+    };
     ensure!(
-        closed.is_empty(),
-        "these never did what they are for: {closed:?}: {:?}",
-        closed.iter().map(first).collect::<Vec<_>>()
+        failing.is_empty(),
+        "these endpoints never succeeded: {failing:?}: {:?}",
+        failing.iter().map(first_error).collect::<Vec<_>>()
     );
-    ensure!(told.errors.len() > marked.numbers.len(), "hardly anything was refused");
-    for error in &told.errors {
-        let strangers = marked.strangers(&error.text, error.about);
-        ensure!(strangers.is_empty(), "{} says of {}: {}", error.door, error.about, error.text);
+    ensure!(outcomes.errors.len() > canaries.numbers.len(), "too few requests were rejected");
+    for error in &outcomes.errors {
+        let leaked = canaries.find_others(&error.text, error.number);
+        ensure!(
+            leaked.is_empty(),
+            "{} leaked another number in its error about {}: {}",
+            error.endpoint,
+            error.number,
+            error.text
+        );
     }
     Ok(())
 }

@@ -1,20 +1,22 @@
-//! The origin of a list, which routers ask about single numbers. The number is in the address, where errors of HTTP clients repeat it.
+//! A mock list provider that routers query for single numbers. The number is in the URL, which HTTP clients include in
+//! their errors, so it could leak there.
 
 use anyhow::Result;
 use dnc_proto::v1;
 use dnc_proto::v1::registry_service_client::RegistryServiceClient;
-use dnc_tests::grpc::Router;
+use dnc_tests::grpc::RouterClient;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-/// Makes an origin of `federal` that answers, fails and hangs up by turns. It ends with the test's runtime.
-pub async fn start(router: &Router) -> Result<()> {
+/// Starts the mock and sets it as the source of `federal`. It cycles through a 404, a 500 and a closed connection, and
+/// stops with the test's runtime.
+pub async fn start(router: &RouterClient) -> Result<()> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let url = format!("http://{}/list", listener.local_addr()?);
     tokio::spawn(async move {
         for status in [Some("404 Not Found"), Some("500 Internal Server Error"), None].into_iter().cycle() {
             let Ok((socket, _)) = listener.accept().await else { return };
-            tokio::spawn(answer(socket, status));
+            tokio::spawn(respond(socket, status));
         }
     });
     let settings =
@@ -25,8 +27,8 @@ pub async fn start(router: &Router) -> Result<()> {
     Ok(())
 }
 
-/// Answers with this status and the request itself, or not at all.
-async fn answer(mut socket: TcpStream, status: Option<&str>) -> std::io::Result<()> {
+/// Responds with `status` and echoes the request in the body. `None` closes the connection without a response.
+async fn respond(mut socket: TcpStream, status: Option<&str>) -> std::io::Result<()> {
     let mut request = Vec::new();
     while !request.ends_with(b"\r\n\r\n") && socket.read_buf(&mut request).await? > 0 {}
     let Some(status) = status else { return Ok(()) };

@@ -1,4 +1,5 @@
-//! `dnc top`: the cluster, live. This file asks and reads keys; `view` draws.
+//! `dnc top`: a live view of the cluster. This module polls the router and handles key presses, and `view` draws the
+//! screen.
 
 mod view;
 
@@ -15,90 +16,99 @@ use ratatui::crossterm::event::{self, KeyCode, KeyModifiers};
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
-use crate::args::{Caller, Output};
-use crate::{client, explain, shutdown};
+use crate::args::{ClientArgs, Output};
+use crate::{connect, shutdown, user_error};
 
-/// How long one look may take. After that, what is on the screen is marked as old.
-const LOOK: Duration = Duration::from_secs(5);
-/// How long a key is waited for before the screen is drawn again.
-const FRAME: Duration = Duration::from_millis(200);
-/// Over how long the rate of checks is taken: routers report their counts only every few seconds.
-const RATE_OVER: Duration = Duration::from_secs(30);
+/// If a refresh takes longer, the data on the screen is marked as out of date.
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long to wait for a key press before redrawing.
+const REDRAW_INTERVAL: Duration = Duration::from_millis(200);
+/// The window for the check rate. It is long because routers report their counts only every few seconds.
+const RATE_WINDOW: Duration = Duration::from_secs(30);
 
 /// Arguments of `dnc top`.
 #[derive(clap::Args)]
-pub struct Top {
+pub struct TopArgs {
     /// Refresh interval, in seconds.
     #[arg(long, visible_alias = "interval", value_name = "SECONDS", default_value_t = 2)]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=3_600))]
     every: u64,
     #[command(flatten)]
-    caller: Caller,
+    client_args: ClientArgs,
 }
 
-/// What is shown.
+/// The data on the screen.
 #[derive(Default)]
-struct Seen {
+struct Dashboard {
     status: ClusterStatus,
     shards: Vec<ClusterShard>,
-    /// Today's checks at the last looks, the newest last.
+    /// Recent samples of today's check count, oldest first.
     checks: VecDeque<(Instant, u64)>,
-    /// Why the last look failed: all else is older than that.
+    /// The error of the last refresh. If set, the other fields are stale.
     failure: Option<String>,
 }
 
 /// Shows the cluster until q, Esc, Ctrl-C or a signal.
-pub fn run(asked: Top) -> crate::Run {
+pub fn run(args: TopArgs) -> crate::CommandFuture {
     Box::pin(async move {
-        let is_watched = io::stdout().is_terminal() && asked.caller.output == Output::Text;
-        ensure!(is_watched, "`dnc top` needs a terminal and text output; in scripts, use `dnc cluster status -o json`");
-        let (client, stop) = (client(&asked.caller)?, shutdown::on_signals()?);
-        let (seen, shown) = watch::channel(Seen::default());
-        look(&client, &seen).await.context("failed to get the cluster status")?;
-        let looking = tokio::spawn(async move {
-            let mut turns = interval(Duration::from_secs(asked.every));
-            turns.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let is_interactive = io::stdout().is_terminal() && args.client_args.output == Output::Text;
+        ensure!(
+            is_interactive,
+            "`dnc top` needs a terminal and text output; in scripts, use `dnc cluster status -o json`"
+        );
+        let (client, stop) = (connect(&args.client_args)?, shutdown::on_signals()?);
+        let (dashboard, receiver) = watch::channel(Dashboard::default());
+        refresh(&client, &dashboard).await.context("failed to get the cluster status")?;
+        let poller = tokio::spawn(async move {
+            let mut ticker = interval(Duration::from_secs(args.every));
+            ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
             loop {
-                turns.tick().await;
-                if let Err(why) = look(&client, &seen).await {
-                    seen.send_modify(|seen| seen.failure = Some(format!("{why:#}")));
+                ticker.tick().await;
+                if let Err(error) = refresh(&client, &dashboard).await {
+                    dashboard.send_modify(|dashboard| dashboard.failure = Some(format!("{error:#}")));
                 }
             }
         });
         let mut terminal = ratatui::try_init().context("failed to initialize the terminal")?;
-        let ended = tokio::task::block_in_place(|| show(&mut terminal, &shown, || stop.is_cancelled()));
-        looking.abort();
+        let result = tokio::task::block_in_place(|| event_loop(&mut terminal, &receiver, || stop.is_cancelled()));
+        poller.abort();
         ratatui::restore();
-        ended.map(|()| ExitCode::SUCCESS)
+        result.map(|()| ExitCode::SUCCESS)
     })
 }
 
-async fn look(client: &Client, seen: &watch::Sender<Seen>) -> Result<()> {
-    let cluster = timeout(LOOK, async { tokio::try_join!(client.cluster_status(), client.list_shards()) });
-    // A key of one tenant sees that tenant's checks, and one without the permission none.
+async fn refresh(client: &Client, dashboard: &watch::Sender<Dashboard>) -> Result<()> {
+    let cluster = timeout(REFRESH_TIMEOUT, async { tokio::try_join!(client.cluster_status(), client.list_shards()) });
+    // Fall back to the API key's own tenant. A key without the permission gets no check counts.
     let stats = |all_tenants| client.stats(StatsRequest { all_tenants });
-    let stats = timeout(LOOK, async { if let Ok(all) = stats(true).await { Ok(all) } else { stats(false).await } });
+    let stats =
+        timeout(REFRESH_TIMEOUT, async { if let Ok(all) = stats(true).await { Ok(all) } else { stats(false).await } });
     let (cluster, stats) = tokio::join!(cluster, stats);
-    let (status, shards) = cluster.map_err(|_| anyhow!("no router responded"))?.map_err(explain)?;
-    seen.send_modify(|seen| {
-        (seen.status, seen.shards, seen.failure) = (status, shards.shards, None);
-        seen.count(Instant::now(), stats.ok().and_then(Result::ok).map(|stats| stats.checks_today));
+    let (status, shards) = cluster.map_err(|_| anyhow!("no router responded"))?.map_err(user_error)?;
+    dashboard.send_modify(|dashboard| {
+        (dashboard.status, dashboard.shards, dashboard.failure) = (status, shards.shards, None);
+        dashboard.record_count(Instant::now(), stats.ok().and_then(Result::ok).map(|stats| stats.checks_today));
     });
     Ok(())
 }
 
-fn show(terminal: &mut DefaultTerminal, seen: &watch::Receiver<Seen>, is_stopped: impl Fn() -> bool) -> Result<()> {
+fn event_loop(
+    terminal: &mut DefaultTerminal,
+    dashboard: &watch::Receiver<Dashboard>,
+    is_stopped: impl Fn() -> bool,
+) -> Result<()> {
     let mut first_shard = 0;
     while !is_stopped() {
-        terminal.draw(|frame| view::draw(frame, &seen.borrow(), first_shard))?;
-        let Some(key) = event::poll(FRAME)?.then(event::read).transpose()?.and_then(|it| it.as_key_press_event())
+        terminal.draw(|frame| view::draw(frame, &dashboard.borrow(), first_shard))?;
+        let Some(key) =
+            event::poll(REDRAW_INTERVAL)?.then(event::read).transpose()?.and_then(|it| it.as_key_press_event())
         else {
             continue;
         };
         match key.code {
             KeyCode::Char('q') | KeyCode::Esc => break,
             KeyCode::Char('c') if key.modifiers.contains(KeyModifiers::CONTROL) => break,
-            KeyCode::Down => first_shard = (first_shard + 1).min(seen.borrow().shards.len().saturating_sub(1)),
+            KeyCode::Down => first_shard = (first_shard + 1).min(dashboard.borrow().shards.len().saturating_sub(1)),
             KeyCode::Up => first_shard = first_shard.saturating_sub(1),
             _ => {}
         }
@@ -106,22 +116,22 @@ fn show(terminal: &mut DefaultTerminal, seen: &watch::Receiver<Seen>, is_stopped
     Ok(())
 }
 
-// === impl Seen ===
+// === impl Dashboard ===
 
-impl Seen {
-    fn count(&mut self, now: Instant, today: Option<u64>) {
-        // At midnight the count begins anew.
+impl Dashboard {
+    fn record_count(&mut self, now: Instant, today: Option<u64>) {
+        // The count resets at midnight, so drop samples that exceed the new one.
         self.checks.retain(|(_, before)| today.is_some_and(|today| *before <= today));
-        while self.checks.get(1).is_some_and(|(at, _)| now - *at >= RATE_OVER) {
+        while self.checks.get(1).is_some_and(|(sampled_at, _)| now - *sampled_at >= RATE_WINDOW) {
             self.checks.pop_front();
         }
         self.checks.extend(today.map(|today| (now, today)));
     }
 
-    /// Checks a second, once there are two counts.
+    /// Returns checks per second, or `None` until there are 2 samples.
     fn rate(&self) -> Option<u64> {
-        let ((then, before), (now, today)) = (self.checks.front()?, self.checks.back()?);
-        ((today - before) * 1_000).checked_div(u64::try_from((*now - *then).as_millis()).ok()?)
+        let ((start, before), (now, today)) = (self.checks.front()?, self.checks.back()?);
+        ((today - before) * 1_000).checked_div(u64::try_from((*now - *start).as_millis()).ok()?)
     }
 }
 
@@ -130,11 +140,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_rate_is_of_the_last_half_minute_and_begins_anew_with_the_day() {
-        let (mut seen, start) = (Seen::default(), Instant::now());
+    fn rate_covers_30_seconds_and_resets_at_midnight() {
+        let (mut dashboard, start) = (Dashboard::default(), Instant::now());
         let mut rate = |second, today| {
-            seen.count(start + Duration::from_secs(second), Some(today));
-            seen.rate()
+            dashboard.record_count(start + Duration::from_secs(second), Some(today));
+            dashboard.rate()
         };
         assert_eq!([rate(0, 500), rate(10, 1_500), rate(40, 1_530), rate(42, 3)], [None, Some(100), Some(1), None]);
     }

@@ -1,4 +1,4 @@
-//! The kinds of problems: for each its word, its HTTP status and its title.
+//! The REST error codes, each with its serialized name, HTTP status and title.
 
 use axum::http::StatusCode;
 use serde::Serialize;
@@ -54,7 +54,7 @@ pub enum Code {
 // === impl Code ===
 
 impl Code {
-    /// As it stands in the answer.
+    /// The name that appears in the response's `code` field.
     pub fn as_str(self) -> &'static str {
         match self {
             Code::MalformedRequest => "malformed-request",
@@ -80,7 +80,7 @@ impl Code {
         }
     }
 
-    /// The HTTP status that it is answered with.
+    /// The HTTP status of the response.
     pub fn status(self) -> StatusCode {
         match self {
             Code::MalformedRequest | Code::InvalidRequest | Code::InvalidNumber => StatusCode::BAD_REQUEST,
@@ -100,7 +100,7 @@ impl Code {
         }
     }
 
-    /// The same, for people.
+    /// The human-readable title.
     pub fn title(self) -> &'static str {
         match self {
             Code::MalformedRequest => "Malformed request",

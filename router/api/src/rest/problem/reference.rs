@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use dnc_core::failure::{Failure, Kind};
+use dnc_core::failure::{Failure, FailureKind};
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use serde_json::{Value, json};
 use utoipa::PartialSchema;
@@ -20,25 +20,25 @@ are stable across releases; messages are not. [The API](../calling.md) explains 
 | --- | --- | --- | --- |
 ";
 
-const KINDS: [Kind; 10] = [
-    Kind::Invalid,
-    Kind::Unauthenticated,
-    Kind::Forbidden,
-    Kind::NotFound,
-    Kind::Precondition,
-    Kind::Exists,
-    Kind::Aborted,
-    Kind::Exhausted,
-    Kind::Unavailable,
-    Kind::Internal,
+const KINDS: [FailureKind; 10] = [
+    FailureKind::Invalid,
+    FailureKind::Unauthenticated,
+    FailureKind::Forbidden,
+    FailureKind::NotFound,
+    FailureKind::Precondition,
+    FailureKind::Exists,
+    FailureKind::Aborted,
+    FailureKind::Exhausted,
+    FailureKind::Unavailable,
+    FailureKind::Internal,
 ];
 
 #[derive(Debug, thiserror::Error)]
 #[error("sample")]
-struct Sample(Kind);
+struct Sample(FailureKind);
 
 impl Failure for Sample {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FailureKind {
         self.0
     }
 }
@@ -52,7 +52,7 @@ fn the_error_reference_is_current() {
         assert_eq!(*name, Value::from(code.as_str()));
         let (before, _) = source.split_once(&format!("\n    {code:?},\n")).expect("a variant");
         let (_, meaning) = before.rsplit_once("/// ").expect("a doc comment");
-        let sample = KINDS.into_iter().map(Sample).find(|sample| Problem::of(sample).code == code);
+        let sample = KINDS.into_iter().map(Sample).find(|sample| Problem::from_failure(sample).code == code);
         let grpc = sample.map(|sample| format!("`{:?}`", crate::grpc::status(&sample).code()));
         let (name, status, grpc) = (code.as_str(), code.status().as_u16(), grpc.unwrap_or_default());
         writeln!(page, "| `{name}` | {status} | {grpc} | {meaning} |").expect("a string");

@@ -19,11 +19,11 @@ use crate::Peer;
 pub struct Connections {
     limit: usize,
     needs_keys: bool,
-    open: Mutex<Open>,
+    open: Mutex<OpenConnections>,
 }
 
 #[derive(Default)]
-struct Open {
+struct OpenConnections {
     last_id: u64,
     by_age: BTreeMap<u64, (Arc<Peer>, CancellationToken)>,
 }
@@ -32,7 +32,7 @@ struct Open {
 pub struct ConnectionSlot {
     connections: Arc<Connections>,
     id: u64,
-    /// The client.
+    /// The connection's client.
     pub peer: Arc<Peer>,
     /// Canceled when the connection must be closed to make room.
     pub evicted: CancellationToken,
@@ -51,7 +51,7 @@ impl Connections {
         let mut open = self.open.lock();
         if open.by_age.len() >= self.limit {
             count_rejection("connection");
-            let victim = self.needs_keys.then(|| open.victim(catalog.tenants.len() > 1))??;
+            let victim = self.needs_keys.then(|| open.pick_victim(catalog.tenants.len() > 1))??;
             open.by_age.remove(&victim)?.1.cancel();
         }
         open.last_id += 1;
@@ -61,8 +61,8 @@ impl Connections {
     }
 }
 
-impl Open {
-    fn victim(&self, has_several_tenants: bool) -> Option<u64> {
+impl OpenConnections {
+    fn pick_victim(&self, has_several_tenants: bool) -> Option<u64> {
         let mut counts: HashMap<Account, (u64, usize)> = HashMap::new();
         for (id, (peer, _)) in &self.by_age {
             let Some(owner) = peer.owner() else { return Some(*id) };

@@ -4,7 +4,7 @@
 //! Probes are never rejected: a busy router is not a dead one.
 
 mod connections;
-mod turns;
+mod queues;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,40 +12,40 @@ use std::time::Duration;
 
 use dnc_cluster::shares::{Account, Permit, Shares, Shortfall};
 use dnc_core::catalog::Catalog;
-use dnc_core::failure::{Failure, Kind};
+use dnc_core::failure::{Failure, FailureKind};
 use dnc_core::ids::TenantId;
 use dnc_core::share::Shortage;
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use parking_lot::Mutex;
 
 pub use self::connections::{ConnectionSlot, Connections};
-pub use self::turns::Turns;
+pub use self::queues::TenantQueues;
 use crate::Limits;
 
-/// The requests and the bytes of memory for clients that belong to no tenant.
-const ANONYMOUS_REQUESTS: usize = 128;
-const ANONYMOUS_MEMORY: usize = 32 << 20;
+/// The limits on concurrent requests and bytes of memory, for all clients that belong to no tenant.
+const MAX_ANONYMOUS_REQUESTS: usize = 128;
+const MAX_ANONYMOUS_MEMORY: usize = 32 << 20;
 
-/// The limits on requests.
+/// Enforces the limits on concurrent requests, request memory and each tenant's CPU use.
 pub struct Admission {
     requests: Pools,
     memory: Pools,
-    /// There are at most `MAX_TENANTS`.
-    turns: Mutex<HashMap<TenantId, Arc<Turns>>>,
+    /// Has at most `MAX_TENANTS` entries.
+    queues: Mutex<HashMap<TenantId, Arc<TenantQueues>>>,
 }
 
 struct Pools {
-    known: Arc<Shares>,
+    identified: Arc<Shares>,
     anonymous: Arc<Shares>,
 }
 
-/// A limit is reached, and when to retry.
+/// A limit was reached. The `Duration` is the suggested retry delay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Overloaded {
     /// The router's limit.
     #[error("this router has reached its limit on {0}; retry shortly, or use another router")]
     Router(&'static str, Duration),
-    /// The tenant's share of it.
+    /// The tenant's share of the router's limit.
     #[error("this tenant has used its share of the router's limit on {0}; retry shortly")]
     Tenant(&'static str, Duration),
     /// The limit for clients without a tenant.
@@ -54,8 +54,8 @@ pub enum Overloaded {
 }
 
 impl Failure for Overloaded {
-    fn kind(&self) -> Kind {
-        Kind::Exhausted
+    fn kind(&self) -> FailureKind {
+        FailureKind::Exhausted
     }
 
     fn retry_after(&self) -> Option<Duration> {
@@ -66,70 +66,78 @@ impl Failure for Overloaded {
 
 impl Admission {
     pub fn new(limits: &Limits) -> Self {
-        let pools = |known, anonymous| Pools { known: Shares::new(known), anonymous: Shares::new(anonymous) };
+        let pools =
+            |identified, anonymous| Pools { identified: Shares::new(identified), anonymous: Shares::new(anonymous) };
         Self {
-            requests: pools(limits.max_in_flight, ANONYMOUS_REQUESTS),
-            memory: pools(limits.max_request_memory, ANONYMOUS_MEMORY),
-            turns: Mutex::default(),
+            requests: pools(limits.max_in_flight, MAX_ANONYMOUS_REQUESTS),
+            memory: pools(limits.max_request_memory, MAX_ANONYMOUS_MEMORY),
+            queues: Mutex::default(),
         }
     }
 
-    /// A slot for a request.
-    pub fn request(&self, account: Account, catalog: &Catalog) -> Result<Permit, Overloaded> {
-        let permit = self.requests.of(account).take(account, 1, catalog);
-        permit.map_err(|why| rejected(account, why, "concurrent requests (max_in_flight)", ["request", "share"]))
+    /// Reserves a slot for one request.
+    pub fn reserve_slot(&self, account: Account, catalog: &Catalog) -> Result<Permit, Overloaded> {
+        let permit = self.requests.for_account(account).try_acquire(account, 1, catalog);
+        permit.map_err(|shortfall| {
+            reject(account, shortfall, "concurrent requests (max_in_flight)", ["request", "share"])
+        })
     }
 
     /// The most memory that one request may use. It leaves room for the requests of other accounts.
     pub fn max_memory(&self, account: Account) -> usize {
-        self.memory.of(account).limit() / 3
+        self.memory.for_account(account).limit() / 3
     }
 
     /// Increases a request's memory permit to at least `bytes`.
-    pub fn memory(
+    pub fn reserve_memory(
         &self,
-        held: &mut Option<Permit>,
+        reservation: &mut Option<Permit>,
         account: Account,
         bytes: usize,
         catalog: &Catalog,
     ) -> Result<(), Overloaded> {
-        let claimed = match held {
+        let claimed = match reservation {
             Some(permit) => permit.grow_to(bytes),
-            None => self.memory.of(account).take(account, bytes, catalog).map(|permit| *held = Some(permit)),
+            None => self
+                .memory
+                .for_account(account)
+                .try_acquire(account, bytes, catalog)
+                .map(|permit| *reservation = Some(permit)),
         };
-        claimed.map_err(|why| rejected(account, why, "request memory (max_request_memory_bytes)", ["memory"; 2]))
+        claimed
+            .map_err(|shortfall| reject(account, shortfall, "request memory (max_request_memory_bytes)", ["memory"; 2]))
     }
 
-    /// An account's queues, if it is one of several tenants.
-    pub fn turns(&self, account: Account, catalog: &Catalog) -> Option<Arc<Turns>> {
+    /// Returns the account's work queues, or `None` unless it is one of several tenants.
+    pub fn queues(&self, account: Account, catalog: &Catalog) -> Option<Arc<TenantQueues>> {
         let Account::Tenant(tenant) = account else { return None };
-        (catalog.tenants.len() > 1).then(|| Arc::clone(self.turns.lock().entry(tenant).or_default()))
+        (catalog.tenants.len() > 1).then(|| Arc::clone(self.queues.lock().entry(tenant).or_default()))
     }
 }
 
 impl Pools {
-    fn of(&self, account: Account) -> &Arc<Shares> {
-        if matches!(account, Account::Address(_)) { &self.anonymous } else { &self.known }
+    fn for_account(&self, account: Account) -> &Arc<Shares> {
+        if matches!(account, Account::Address(_)) { &self.anonymous } else { &self.identified }
     }
 }
 
-fn rejected(
+fn reject(
     account: Account,
-    why: Shortfall,
+    shortfall: Shortfall,
     limit: &'static str,
-    [of_router, of_tenant]: [&'static str; 2],
+    [router_label, tenant_label]: [&'static str; 2],
 ) -> Overloaded {
-    let (label, error) = match (account, why.of) {
-        (Account::Address(_), _) => ("anonymous", Overloaded::Anonymous(why.retry_after)),
-        (_, Shortage::Limit) => (of_router, Overloaded::Router(limit, why.retry_after)),
-        (_, Shortage::Share) => (of_tenant, Overloaded::Tenant(limit, why.retry_after)),
+    let (label, error) = match (account, shortfall.shortage) {
+        (Account::Address(_), _) => ("anonymous", Overloaded::Anonymous(shortfall.retry_after)),
+        (_, Shortage::Limit) => (router_label, Overloaded::Router(limit, shortfall.retry_after)),
+        (_, Shortage::Share) => (tenant_label, Overloaded::Tenant(limit, shortfall.retry_after)),
     };
     count_rejection(label);
     error
 }
 
-pub fn count_rejection(what: &'static str) {
-    metrics::counter!("dnc_router_refused_total", "what" => what).increment(1);
+pub fn count_rejection(label: &'static str) {
+    metrics::counter!("dnc_router_refused_total", "what" => label).increment(1);
 }
 
 impl Diagnose for Overloaded {

@@ -1,21 +1,21 @@
-//! Who a client is, for a console that shows only what its user may do.
+//! Identifies the owner of a credential, so that the console can show only the actions that its user may take.
 
 use dnc_clock::now_ms;
 use dnc_core::access::Principal;
 use dnc_meta_client::CatalogSnapshot;
 
-use super::jwt::{SignIn, Tokens};
+use super::jwt::{SignIn, TokenVerifier};
 use super::{AuthError, Authentication, Mode};
 use crate::{Pipeline, telemetry};
 
 /// The owner of a valid key or token.
 #[derive(Clone, Debug)]
 pub struct Identity {
-    /// Its name, roles and tenant.
+    /// The owner's name, roles and tenant.
     pub principal: Principal,
     /// The user's name, if the token is from a sign-in at the identity provider.
     pub user: Option<String>,
-    /// The names of the tenants that it is for; empty if it is cluster-wide.
+    /// The names of the tenants that the credential can access; empty if it is cluster-wide.
     pub tenants: Vec<String>,
 }
 
@@ -24,7 +24,9 @@ impl Pipeline {
     pub fn identify(&self, credential: &[u8]) -> Result<Identity, AuthError> {
         let authentication = &self.0.authentication;
         let is_enforced = authentication.mode == Mode::Required;
-        authentication.identify(credential).inspect_err(|why| telemetry::unauthorized(why.word(), is_enforced))
+        authentication
+            .identify(credential)
+            .inspect_err(|error| telemetry::count_unauthorized(error.metric_label(), is_enforced))
     }
 
     /// Sign-in through the identity provider, if it is configured and clients are authenticated.
@@ -36,20 +38,22 @@ impl Pipeline {
 
 impl Authentication {
     fn identify(&self, credential: &[u8]) -> Result<Identity, AuthError> {
-        let known = self.cluster.known();
-        let mut tenants = self.tenants_of_token(&known, credential)?;
-        let session = self.look_up(&known, credential, tenants.first().map(String::as_bytes))?;
+        let snapshot = self.cluster.snapshot();
+        let mut tenants = self.tenants_of_token(&snapshot, credential)?;
+        let session = self.verify_credential(&snapshot, credential, tenants.first().map(String::as_bytes))?;
         if tenants.is_empty() {
             tenants.extend(session.tenant().and_then(|name| name.to_str().ok()).map(str::to_owned));
         }
-        Ok(Identity { principal: session.seen.principal.clone(), user: session.user().map(str::to_owned), tenants })
+        Ok(Identity { principal: session.data.principal.clone(), user: session.user().map(str::to_owned), tenants })
     }
 
     /// The existing tenants that a token names.
-    fn tenants_of_token(&self, known: &CatalogSnapshot, credential: &[u8]) -> Result<Vec<String>, AuthError> {
-        let Some(tokens) = self.tokens.as_ref().filter(|_| Tokens::is_meant(credential)) else { return Ok(Vec::new()) };
-        let mut names = tokens.read(credential, now_ms())?.tenants.into_names();
-        names.retain(|name| known.catalog.tenant_named(name).is_some());
+    fn tenants_of_token(&self, snapshot: &CatalogSnapshot, credential: &[u8]) -> Result<Vec<String>, AuthError> {
+        let Some(tokens) = self.tokens.as_ref().filter(|_| TokenVerifier::looks_like_jwt(credential)) else {
+            return Ok(Vec::new());
+        };
+        let mut names = tokens.verify(credential, now_ms())?.tenants.into_names();
+        names.retain(|name| snapshot.catalog.tenant_named(name).is_some());
         Ok(names)
     }
 }

@@ -18,91 +18,91 @@ use std::time::Duration;
 use dnc_clock::now_ms;
 use dnc_cluster::SharedCluster;
 use dnc_cluster::shares::Account;
-use dnc_core::access::{ApiKey, BadApiKey, Denied, Principal, is_same};
-use dnc_core::failure::{Failure, Kind};
+use dnc_core::access::{AccessDeniedError, ApiKey, ParseApiKeyError, Principal, constant_time_eq};
+use dnc_core::failure::{Failure, FailureKind};
 use dnc_core::privacy::{log_key, masked_account};
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_meta_client::CatalogSnapshot;
 use http::HeaderValue;
 use serde::{Deserialize, Serialize};
 
-use self::jwt::{BadToken, Tokens};
+use self::jwt::{TokenError, TokenVerifier};
 pub use self::limits::TenantLimit;
-use self::limits::{KeyRates, Limits};
-use self::notices::Notices;
+use self::limits::{KeyRates, RateLimiters};
+use self::notices::AuthWarnings;
 pub use self::peer::Peer;
-pub use self::permission::required;
+pub use self::permission::required_access;
 pub use self::session::Session;
-use self::session::{End, Seen, TenantChoice};
+use self::session::{SessionData, TenantChoice, Validity};
 use crate::{AuthSettings, RequestHead, telemetry};
 
-/// Whether callers need a key.
+/// Whether clients must authenticate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Mode {
-    /// No: whoever reaches this router may do everything.
+    /// No key is needed. Any client that can reach this router has full access.
     #[default]
     Off,
-    /// Not yet: calls that would be refused are counted, told of in the log, and answered.
+    /// Requests that would be rejected are counted and logged, but still served.
     Observed,
-    /// Yes.
+    /// Requests need a valid API key or token.
     Required,
 }
 
 /// Identifies clients by their keys and tokens.
 pub struct Authentication {
     mode: Mode,
-    /// The key that is good without the catalog.
-    admin: Option<ApiKey>,
-    /// Tokens, if they are taken.
-    tokens: Option<Tokens>,
+    /// An admin key that is valid without the catalog.
+    admin_key: Option<ApiKey>,
+    /// `None` if JWTs are not accepted.
+    tokens: Option<TokenVerifier>,
     cluster: SharedCluster,
-    limits: Limits,
-    notices: Notices,
+    limits: RateLimiters,
+    warnings: AuthWarnings,
 }
 
-/// Why a call is refused.
+/// Why a request failed authentication, authorization or rate limiting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AuthError {
-    /// No key.
+    /// The request has no credential.
     #[error("an API key is required; send it as `authorization: Bearer dnck_...`")]
     NoKey,
-    /// What was sent as one is none.
+    /// The credential is not a well-formed API key.
     #[error(transparent)]
-    BadKey(#[from] BadApiKey),
-    /// Nobody made it.
+    BadKey(#[from] ParseApiKeyError),
+    /// The key is not in the catalog.
     #[error("unknown API key")]
-    Unknown,
-    /// Its time is over.
+    UnknownKey,
+    /// The key or token has expired or was revoked.
     #[error("this API key or token has expired or was revoked")]
-    Ended,
-    /// Its time ended while something was done for it.
+    Expired,
+    /// The key or token expired or was revoked while the request was in flight.
     #[error(
         "this API key or token expired or was revoked during the request, which may have been applied; it is safe to \
          retry with a valid key and the same request ID"
     )]
-    EndedMeanwhile,
-    /// What was sent is a token, and not a good one.
+    ExpiredInFlight,
+    /// The credential is a JWT that failed validation.
     #[error(transparent)]
-    BadToken(#[from] BadToken),
-    /// This router cannot say.
+    BadToken(#[from] TokenError),
+    /// This router has not loaded the catalog yet.
     #[error("this router has not loaded the API keys yet; retry shortly")]
-    NotYet,
+    NotReady,
     /// The endpoint has no declared permission.
     #[error("this endpoint declares no permission, so no API key can access it")]
     UndeclaredEndpoint,
-    /// The key does not allow it.
+    /// The client's role lacks the required permission.
     #[error(transparent)]
-    Denied(#[from] Denied),
-    /// The key is of another tenant than the one that is named.
+    Denied(#[from] AccessDeniedError),
+    /// The request names a tenant other than the key's.
     #[error("this API key belongs to a different tenant than the one in the request")]
     OtherTenant,
     /// The request concerns all tenants, and the key is one tenant's.
     #[error("this request concerns all tenants, so it needs a cluster-wide key; this key belongs to one tenant")]
     NotClusterWide,
-    /// Faster than the key or its tenant may.
+    /// The key or its tenant exceeded its rate limit. Contains the retry delay.
     #[error("this API key or its tenant has exceeded its rate limit (numbers per second); retry shortly")]
-    TooFast(Duration),
+    RateLimited(Duration),
 }
 
 /// The credential in an `authorization` header.
@@ -118,176 +118,208 @@ pub fn bearer(value: &[u8]) -> &[u8] {
 // === impl Authentication ===
 
 impl Authentication {
-    /// Authenticates by the cluster's keys and by these settings.
+    /// Creates an authenticator that accepts the catalog's API keys, and the admin key and JWTs of `settings`.
     pub fn new(settings: AuthSettings, cluster: SharedCluster) -> Self {
-        let AuthSettings { mode, admin_key: admin, tokens, tenant_limits } = settings;
-        Self { mode, admin, tokens, cluster, limits: Limits::new(tenant_limits), notices: Notices::default() }
+        let AuthSettings { mode, admin_key, tokens, tenant_limits } = settings;
+        Self {
+            mode,
+            admin_key,
+            tokens,
+            cluster,
+            limits: RateLimiters::new(tenant_limits),
+            warnings: AuthWarnings::default(),
+        }
     }
 
-    /// Validates a request's credential, permission, tenant and rate. There is no session where no key is needed.
+    /// Validates a request's credential, permission, tenant and rate. Returns `None` if the request is served without a
+    /// key.
     pub fn authenticate(&self, head: &RequestHead<'_>) -> Result<Option<Session>, AuthError> {
         let &RequestHead { endpoint, peer, credential, tenant, .. } = head;
-        let needed = match endpoint.map(|endpoint| (required(endpoint), endpoint.weight)) {
+        let needed = match endpoint.map(|endpoint| (required_access(endpoint), endpoint.weight)) {
             _ if self.mode == Mode::Off => return Ok(None),
             Some((None, _)) => return Ok(None),
             Some((Some(access), weight)) => Ok((access, weight)),
             None => Err(AuthError::UndeclaredEndpoint),
         };
-        let entered = self.recognise(peer, credential, tenant).and_then(|session| {
+        let result = self.session_for(peer, credential, tenant).and_then(|session| {
             let (access, weight) = needed?;
-            session.seen.principal.check(access)?;
+            session.data.principal.check(access)?;
             session.check_tenant(tenant)?;
-            session.take_turn(weight.counts_as_check())?;
+            session.charge_request(weight.counts_as_check())?;
             Ok(session)
         });
-        match entered {
+        match result {
             Ok(session) => Ok(Some(session)),
-            Err(why) => {
+            Err(error) => {
                 let is_enforced = self.mode == Mode::Required;
-                telemetry::unauthorized(why.word(), is_enforced);
+                telemetry::count_unauthorized(error.metric_label(), is_enforced);
                 if is_enforced {
-                    return Err(why);
+                    return Err(error);
                 }
-                self.notices.tell(&self.cluster.known(), tenant, peer.address(), why);
+                self.warnings.warn(&self.cluster.snapshot(), tenant, peer.address(), error);
                 Ok(None)
             }
         }
     }
 
-    /// Who calls, for those who must know. Where nobody needs a key, everybody is an admin.
+    /// Returns the client's identity. Unless keys are required, a client without a session is an admin.
     pub fn principal(&self, session: Option<&Session>) -> Result<Principal, AuthError> {
         match session {
-            Some(session) => Ok(session.seen.principal.clone()),
+            Some(session) => Ok(session.data.principal.clone()),
             None if self.mode == Mode::Required => Err(AuthError::NoKey),
             None => Ok(Principal::admin("anybody")),
         }
     }
 
-    /// The session of this key: the one of the call before on the same connection, unless keys have changed since.
-    fn recognise(&self, peer: &Peer, key: Option<&[u8]>, tenant: Option<&[u8]>) -> Result<Session, AuthError> {
+    /// Returns the session for a credential. Reuses the connection's previous session, unless the keys have changed
+    /// since.
+    fn session_for(&self, peer: &Peer, key: Option<&[u8]>, tenant: Option<&[u8]>) -> Result<Session, AuthError> {
         let key = key.ok_or(AuthError::NoKey)?;
-        let known = self.cluster.known();
-        let mut last = peer.last.lock();
-        if let Some((shown, session)) = &*last
-            && session.seen.revision == known.catalog.keys.revision
-            && is_same(shown, key)
-            && session.check_end().is_ok()
-            && session.seen.end.choice.as_ref().is_none_or(|choice| *choice == TenantChoice::new(&known, tenant))
+        let snapshot = self.cluster.snapshot();
+        let mut last = peer.last_session.lock();
+        if let Some((last_key, session)) = &*last
+            && session.data.keys_revision == snapshot.catalog.keys.revision
+            && constant_time_eq(last_key, key)
+            && session.check_expiry().is_ok()
+            && session
+                .data
+                .validity
+                .choice
+                .as_ref()
+                .is_none_or(|choice| *choice == TenantChoice::new(&snapshot, tenant))
         {
             return Ok(session.clone());
         }
-        let session = self.look_up(&known, key, tenant)?;
-        peer.owner.get_or_init(|| session.seen.principal.tenant.map_or(Account::Cluster, Account::Tenant));
+        let session = self.verify_credential(&snapshot, key, tenant)?;
+        peer.owner.get_or_init(|| session.data.principal.tenant.map_or(Account::Cluster, Account::Tenant));
         *last = Some((key.into(), session.clone()));
         Ok(session)
     }
 
-    fn look_up(&self, known: &CatalogSnapshot, key: &[u8], tenant: Option<&[u8]>) -> Result<Session, AuthError> {
-        if let Some(tokens) = self.tokens.as_ref().filter(|_| Tokens::is_meant(key)) {
-            return self.by_token(known, tokens, key, tenant);
+    fn verify_credential(
+        &self,
+        snapshot: &CatalogSnapshot,
+        key: &[u8],
+        tenant: Option<&[u8]>,
+    ) -> Result<Session, AuthError> {
+        if let Some(tokens) = self.tokens.as_ref().filter(|_| TokenVerifier::looks_like_jwt(key)) {
+            return self.verify_token(snapshot, tokens, key, tenant);
         }
-        let key: ApiKey = std::str::from_utf8(key).map_err(|_| BadApiKey::Form)?.parse()?;
-        if self.admin.as_ref().is_some_and(|admin| is_same(admin.expose().as_bytes(), key.expose().as_bytes())) {
-            return Ok(self.session(known, Principal::admin("admin_key_file"), End::default(), None, None));
+        let key: ApiKey = std::str::from_utf8(key).map_err(|_| ParseApiKeyError::Format)?.parse()?;
+        if self
+            .admin_key
+            .as_ref()
+            .is_some_and(|admin_key| constant_time_eq(admin_key.expose().as_bytes(), key.expose().as_bytes()))
+        {
+            return Ok(self.new_session(snapshot, Principal::admin("admin_key_file"), Validity::default(), None, None));
         }
-        let cluster_key = known.catalog.hmac_key().ok_or(AuthError::NotYet)?;
-        let record = known.catalog.keys.find(&key, &cluster_key).ok_or(AuthError::Unknown)?;
-        if !record.is_live(now_ms()) {
-            return Err(AuthError::Ended);
+        let cluster_key = snapshot.catalog.hmac_key().ok_or(AuthError::NotReady)?;
+        let record = snapshot.catalog.keys.find(&key, &cluster_key).ok_or(AuthError::UnknownKey)?;
+        if !record.is_active(now_ms()) {
+            return Err(AuthError::Expired);
         }
-        let end = End { expires_ms: record.expires_ms, ..End::default() };
-        Ok(self.session(known, record.principal(), end, self.limits.of_key(known, record), None))
+        let validity = Validity { expires_ms: record.expires_ms, ..Validity::default() };
+        Ok(self.new_session(snapshot, record.principal(), validity, self.limits.for_key(snapshot, record), None))
     }
 
-    fn by_token(
+    fn verify_token(
         &self,
-        known: &CatalogSnapshot,
-        tokens: &Tokens,
+        snapshot: &CatalogSnapshot,
+        tokens: &TokenVerifier,
         token: &[u8],
-        named: Option<&[u8]>,
+        requested_tenant: Option<&[u8]>,
     ) -> Result<Session, AuthError> {
-        let token = tokens.read(token, now_ms())?;
-        let tenant = token.tenants.choose(&known.catalog, named)?;
-        let name = masked_account(&token.subject, log_key(&known.catalog)).into_owned();
-        let choice = token.tenants.depends_on_request().then(|| TenantChoice::new(known, named));
-        let end = End { expires_ms: Some(token.expires_ms), signed_by: Some(token.signed_by), choice };
-        Ok(self.session(
-            known,
+        let token = tokens.verify(token, now_ms())?;
+        let tenant = token.tenants.choose(&snapshot.catalog, requested_tenant)?;
+        let name = masked_account(&token.subject, log_key(&snapshot.catalog)).into_owned();
+        let choice = token.tenants.depends_on_request().then(|| TenantChoice::new(snapshot, requested_tenant));
+        let validity = Validity { expires_ms: Some(token.expires_ms), signed_by: Some(token.signed_by), choice };
+        Ok(self.new_session(
+            snapshot,
             Principal { key: None, name, tenant, role: token.role, other_roles: token.other_roles },
-            end,
+            validity,
             None,
             token.user,
         ))
     }
 
-    fn session(
+    fn new_session(
         &self,
-        known: &CatalogSnapshot,
+        snapshot: &CatalogSnapshot,
         principal: Principal,
-        end: End,
+        validity: Validity,
         key_rates: Option<Arc<KeyRates>>,
         user: Option<String>,
     ) -> Session {
-        let tenant = principal.tenant.and_then(|id| known.view.tenant(id));
-        let seen = Seen {
-            tenant: tenant.map(|tenant| HeaderValue::from_str(&tenant.name).expect("names are plain")),
-            tenant_rate: principal.tenant.and_then(|id| self.limits.of_tenant(known, id)),
+        let tenant = principal.tenant.and_then(|id| snapshot.view.tenant(id));
+        let data = SessionData {
+            tenant: tenant
+                .map(|tenant| HeaderValue::from_str(&tenant.name).expect("a tenant name is a valid header value")),
+            tenant_rate: principal.tenant.and_then(|id| self.limits.for_tenant(snapshot, id)),
             name: principal.to_string().into(),
             user,
             principal,
-            revision: known.catalog.keys.revision,
-            end,
+            keys_revision: snapshot.catalog.keys.revision,
+            validity,
             key_rates,
             is_enforced: self.mode == Mode::Required,
             cluster: self.cluster.clone(),
         };
-        Session { seen: Arc::new(seen) }
+        Session { data: Arc::new(data) }
     }
 }
 
 // === impl AuthError ===
 
 impl AuthError {
-    /// The same for a call that was let in and is not answered all the same. Of a check nothing is left; anything else may have been done.
-    pub(crate) fn meanwhile(self, is_check: bool) -> Self {
-        if is_check { self } else { AuthError::EndedMeanwhile }
+    /// Returns the error for a credential that became invalid after admission. A check changes nothing, but any other
+    /// request may have been applied.
+    pub(crate) fn after_admission(self, is_check: bool) -> Self {
+        if is_check { self } else { AuthError::ExpiredInFlight }
     }
 
-    /// The word for it in metrics.
-    fn word(self) -> &'static str {
+    fn metric_label(self) -> &'static str {
         match self {
             AuthError::NoKey => "no_key",
             AuthError::BadKey(_) => "bad_key",
-            AuthError::Unknown => "unknown_key",
-            AuthError::Ended | AuthError::EndedMeanwhile => "ended_key",
+            AuthError::UnknownKey => "unknown_key",
+            AuthError::Expired | AuthError::ExpiredInFlight => "ended_key",
             AuthError::BadToken(_) => "bad_token",
-            AuthError::NotYet => "not_ready",
+            AuthError::NotReady => "not_ready",
             AuthError::UndeclaredEndpoint | AuthError::Denied(_) | AuthError::NotClusterWide => "permission",
             AuthError::OtherTenant => "tenant",
-            AuthError::TooFast(_) => "limit",
+            AuthError::RateLimited(_) => "limit",
         }
     }
 }
 
 impl Failure for AuthError {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FailureKind {
         match self {
-            AuthError::NoKey | AuthError::BadKey(_) | AuthError::Unknown | AuthError::Ended => Kind::Unauthenticated,
+            AuthError::NoKey | AuthError::BadKey(_) | AuthError::UnknownKey | AuthError::Expired => {
+                FailureKind::Unauthenticated
+            }
             AuthError::BadToken(
-                BadToken::Role | BadToken::Reach | BadToken::Tenant | BadToken::NoTenant | BadToken::SeveralTenants,
-            ) => Kind::Forbidden,
-            AuthError::BadToken(BadToken::NotYet) | AuthError::NotYet | AuthError::EndedMeanwhile => Kind::Unavailable,
-            AuthError::BadToken(_) => Kind::Unauthenticated,
+                TokenError::NoRole
+                | TokenError::ConflictingScope
+                | TokenError::UnknownTenant
+                | TokenError::NoTenant
+                | TokenError::SeveralTenants,
+            ) => FailureKind::Forbidden,
+            AuthError::BadToken(TokenError::NotReady) | AuthError::NotReady | AuthError::ExpiredInFlight => {
+                FailureKind::Unavailable
+            }
+            AuthError::BadToken(_) => FailureKind::Unauthenticated,
             AuthError::UndeclaredEndpoint
             | AuthError::Denied(_)
             | AuthError::OtherTenant
-            | AuthError::NotClusterWide => Kind::Forbidden,
-            AuthError::TooFast(_) => Kind::Exhausted,
+            | AuthError::NotClusterWide => FailureKind::Forbidden,
+            AuthError::RateLimited(_) => FailureKind::Exhausted,
         }
     }
 
     fn retry_after(&self) -> Option<Duration> {
-        if let AuthError::TooFast(wait) = self { Some(*wait) } else { None }
+        if let AuthError::RateLimited(wait) = self { Some(*wait) } else { None }
     }
 }
 
@@ -295,15 +327,15 @@ impl Diagnose for AuthError {
     fn reason(&self) -> Reason {
         match self {
             Self::NoKey => reason!("key_required"),
-            Self::BadKey(..) | Self::Unknown => reason!("invalid_key"),
-            Self::Ended => reason!("key_expired"),
-            Self::EndedMeanwhile => reason!("key_expired_in_flight"),
+            Self::BadKey(..) | Self::UnknownKey => reason!("invalid_key"),
+            Self::Expired => reason!("key_expired"),
+            Self::ExpiredInFlight => reason!("key_expired_in_flight"),
             Self::BadToken(..) => reason!("invalid_token"),
-            Self::NotYet => reason!("not_ready"),
+            Self::NotReady => reason!("not_ready"),
             Self::UndeclaredEndpoint | Self::Denied(..) => reason!("permission_denied"),
             Self::OtherTenant => reason!("other_tenant"),
             Self::NotClusterWide => reason!("cluster_key_required"),
-            Self::TooFast(..) => reason!("rate_limited"),
+            Self::RateLimited(..) => reason!("rate_limited"),
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Says in the log who calls without a key that will be needed: each tenant and address once in a while.
+//! Logs the clients that will be rejected once authentication is required. Warnings are throttled per tenant and IP
+//! address.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
@@ -11,37 +12,43 @@ use tracing::warn;
 
 use super::AuthError;
 
-/// How often one caller is named.
-const PAUSE: Duration = Duration::from_secs(600);
-/// Callers that are remembered. When there are more, all may be named again.
-const MAX_CALLERS: usize = 1_000;
+/// The minimum time between warnings about one client.
+const WARN_INTERVAL: Duration = Duration::from_secs(600);
+/// The most clients that are tracked. At this limit the map is cleared, so any client may be logged again.
+const MAX_CLIENTS: usize = 1_000;
 
-/// Who is named: as far as it is known, for which tenant they call, and from where.
-type Named = (Option<TenantId>, Option<IpAddr>);
+/// A client's tenant and IP address, where known.
+type ClientId = (Option<TenantId>, Option<IpAddr>);
 
-/// When each caller was named last.
+/// When each client was last logged.
 #[derive(Default)]
-pub struct Notices(Mutex<HashMap<Named, Instant>>);
+pub struct AuthWarnings(Mutex<HashMap<ClientId, Instant>>);
 
-// === impl Notices ===
+// === impl AuthWarnings ===
 
-impl Notices {
-    /// Names a caller, unless that was done a moment ago.
-    pub fn tell(&self, known: &CatalogSnapshot, tenant: Option<&[u8]>, address: Option<SocketAddr>, why: AuthError) {
-        let tenant = crate::request::tenant(known, tenant).ok();
+impl AuthWarnings {
+    /// Logs a warning, unless this client was logged within [`WARN_INTERVAL`].
+    pub fn warn(
+        &self,
+        snapshot: &CatalogSnapshot,
+        tenant: Option<&[u8]>,
+        address: Option<SocketAddr>,
+        error: AuthError,
+    ) {
+        let tenant = crate::request::resolve_tenant(snapshot, tenant).ok();
         let address = address.map(|address| address.ip());
-        let mut named = self.0.lock();
-        if named.get(&(tenant, address)).is_some_and(|at| at.elapsed() < PAUSE) {
+        let mut last_logged = self.0.lock();
+        if last_logged.get(&(tenant, address)).is_some_and(|at| at.elapsed() < WARN_INTERVAL) {
             return;
         }
-        if named.len() >= MAX_CALLERS {
-            named.clear();
+        if last_logged.len() >= MAX_CLIENTS {
+            last_logged.clear();
         }
-        named.insert((tenant, address), Instant::now());
-        drop(named);
-        // Only a name that the catalog has: what a caller writes there may be anything.
-        let tenant = tenant.and_then(|id| known.view.tenant(id)).map_or("unknown", |tenant| tenant.name.as_str());
+        last_logged.insert((tenant, address), Instant::now());
+        drop(last_logged);
+        // Log only a name from the catalog, because the client's header can contain anything.
+        let tenant = tenant.and_then(|id| snapshot.view.tenant(id)).map_or("unknown", |tenant| tenant.name.as_str());
         let address = address.map_or_else(|| "unknown".into(), |address| address.to_string());
-        warn!(tenant, address, %why, "this request will be rejected once authentication is required");
+        warn!(tenant, address, why = %error, "this request will be rejected once authentication is required");
     }
 }

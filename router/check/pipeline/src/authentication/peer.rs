@@ -12,23 +12,28 @@ use super::Session;
 use crate::Overloaded;
 use crate::admission::count_rejection;
 
-/// The health watches that a connection may have before it authenticates.
+/// The most gRPC health watches that a connection may have open before it authenticates.
 const MAX_WATCHES: usize = 16;
 
 /// A connection's client.
 pub struct Peer {
     address: Option<SocketAddr>,
     /// The last credential and its session, so that the next request with it needs no lookup.
-    pub(super) last: Mutex<Option<(Box<[u8]>, Session)>>,
+    pub(super) last_session: Mutex<Option<(Box<[u8]>, Session)>>,
     /// The owner of the first valid credential.
     pub(super) owner: OnceLock<Account>,
     watches: Arc<Semaphore>,
 }
 
 impl Peer {
-    /// The client at this address.
+    /// Creates the state for a new connection from `address`.
     pub fn new(address: Option<SocketAddr>) -> Self {
-        Self { address, last: Mutex::default(), owner: OnceLock::new(), watches: Arc::new(Semaphore::new(MAX_WATCHES)) }
+        Self {
+            address,
+            last_session: Mutex::default(),
+            owner: OnceLock::new(),
+            watches: Arc::new(Semaphore::new(MAX_WATCHES)),
+        }
     }
 
     pub(crate) fn address(&self) -> Option<SocketAddr> {
@@ -39,7 +44,7 @@ impl Peer {
         self.owner.get().copied()
     }
 
-    pub(crate) fn watch(&self) -> Result<OwnedSemaphorePermit, Overloaded> {
+    pub(crate) fn reserve_watch(&self) -> Result<OwnedSemaphorePermit, Overloaded> {
         let permit = Arc::clone(&self.watches).try_acquire_owned();
         permit.inspect_err(|_| count_rejection("anonymous")).map_err(|_| Overloaded::Anonymous(Duration::from_secs(1)))
     }

@@ -1,11 +1,11 @@
-//! From an endpoint's declared access rule to the permissions of roles.
+//! Converts an endpoint's declared access rule to the permission that a role must have.
 
-use dnc_core::access::{Access, Permission, Reach};
+use dnc_core::access::{Access, AccessScope, Permission};
 use dnc_proto::endpoint::{self, Endpoint};
 
-/// What a key needs for an endpoint; `None` if the endpoint is open.
-pub fn required(endpoint: &Endpoint) -> Option<Access> {
-    let endpoint::Access::Guarded(permission, reach) = endpoint.access else { return None };
+/// Returns the access that a key needs for an endpoint, or `None` if the endpoint is public.
+pub fn required_access(endpoint: &Endpoint) -> Option<Access> {
+    let endpoint::Access::Guarded(permission, scope) = endpoint.access else { return None };
     let permission = match permission {
         endpoint::Permission::Check => Permission::Check,
         endpoint::Permission::Read => Permission::Read,
@@ -15,9 +15,9 @@ pub fn required(endpoint: &Endpoint) -> Option<Access> {
         endpoint::Permission::Cluster => Permission::Cluster,
         endpoint::Permission::Keys => Permission::Keys,
     };
-    let reach = match reach {
-        endpoint::Reach::Tenant => Reach::Tenant,
-        endpoint::Reach::Cluster => Reach::Cluster,
+    let scope = match scope {
+        endpoint::Reach::Tenant => AccessScope::Tenant,
+        endpoint::Reach::Cluster => AccessScope::Cluster,
     };
-    Some(Access { permission, reach })
+    Some(Access { permission, scope })
 }

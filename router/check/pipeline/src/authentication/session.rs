@@ -1,11 +1,11 @@
-//! A caller whose key or token was accepted, for as long as that is good.
+//! The session of an authenticated client: its identity, its rate limits, and whether its key or token is still valid.
 
 use std::sync::{Arc, LazyLock, Weak};
 use std::time::{Duration, Instant};
 
 use dnc_clock::now_ms;
 use dnc_cluster::SharedCluster;
-use dnc_core::access::{Principal, Rate};
+use dnc_core::access::{Principal, RateLimiter};
 use dnc_core::number::PhoneNumber;
 use dnc_core::tenant::DEFAULT_TENANT_ID;
 use dnc_core::verdict::CallScope;
@@ -16,165 +16,171 @@ use super::AuthError;
 use super::jwt::PublicKey;
 use super::limits::KeyRates;
 
-/// Time for a shard to say whether there is a newer catalog.
-const CONFIRM: Duration = Duration::from_millis(300);
-/// How often it is looked whether the key is still known that a token is signed with.
-const SIGNED: Duration = Duration::from_secs(10);
-/// Limits count from here.
+/// How long to wait for shards to report whether a newer catalog exists.
+const REFRESH_TIMEOUT: Duration = Duration::from_millis(300);
+/// How often to verify that a token's signing key is still in the JWKS.
+const SIGNING_KEY_POLL_INTERVAL: Duration = Duration::from_secs(10);
+/// The time origin of the rate limiters.
 static STARTED: LazyLock<Instant> = LazyLock::new(Instant::now);
 
-/// A caller whose key was accepted. Clones share it.
+/// An authenticated client. Clones share the session.
 #[derive(Clone)]
 pub struct Session {
-    pub(super) seen: Arc<Seen>,
+    pub(super) data: Arc<SessionData>,
 }
 
-pub(super) struct Seen {
+pub(super) struct SessionData {
     pub principal: Principal,
-    /// How the audit log names them.
+    /// The client's name in the audit log.
     pub name: Arc<str>,
     /// The user's name, if the token is from a sign-in.
     pub user: Option<String>,
-    /// The tenant's name, if the key is a tenant's.
+    /// The tenant's name; `None` for a cluster-wide key.
     pub tenant: Option<HeaderValue>,
-    /// When the keys had changed last as it was looked up.
-    pub revision: u64,
-    pub end: End,
+    /// The revision of the catalog's key set when the credential was verified.
+    pub keys_revision: u64,
+    pub validity: Validity,
     pub key_rates: Option<Arc<KeyRates>>,
-    /// For checks alone: a dialer that uses it up must keep nobody from entering an opt-out, or from revoking its key.
-    pub tenant_rate: Option<Arc<Rate>>,
+    /// Applies only to checks, so that a dialer that exhausts it cannot block opt-outs or the revocation of its key.
+    pub tenant_rate: Option<Arc<RateLimiter>>,
     pub is_enforced: bool,
     pub cluster: SharedCluster,
 }
 
-/// When a key or a token ends by itself.
+/// The conditions under which a key or token stays valid, apart from revocation.
 #[derive(Default)]
-pub(super) struct End {
+pub(super) struct Validity {
     pub expires_ms: Option<u64>,
-    /// What a token is signed with; gone when that is not known any more.
+    /// A token's signing key, which is dropped when it is removed from the JWKS.
     pub signed_by: Option<Weak<PublicKey>>,
     /// For a token that does not have exactly one tenant: the session is reused only while this stays the same.
     pub choice: Option<TenantChoice>,
 }
 
-/// What the choice of a token's tenant depends on.
+/// The inputs that select a token's tenant.
 #[derive(PartialEq, Eq)]
 pub(super) struct TenantChoice {
-    tenants: usize,
-    named: Option<Box<[u8]>>,
+    tenant_count: usize,
+    requested: Option<Box<[u8]>>,
 }
 
 impl TenantChoice {
-    pub fn new(known: &CatalogSnapshot, named: Option<&[u8]>) -> Self {
-        Self { tenants: known.catalog.tenants.len(), named: named.map(Box::from) }
+    pub fn new(snapshot: &CatalogSnapshot, requested: Option<&[u8]>) -> Self {
+        Self { tenant_count: snapshot.catalog.tenants.len(), requested: requested.map(Box::from) }
     }
 }
 
 // === impl Session ===
 
 impl Session {
-    /// The name of the tenant whose key it is: the call is for this one.
+    /// The name of the key's tenant, which is also the request's tenant. `None` for a cluster-wide key.
     pub fn tenant(&self) -> Option<&HeaderValue> {
-        self.seen.tenant.as_ref()
+        self.data.tenant.as_ref()
     }
 
-    /// How the audit log names whoever has it.
+    /// The client's name in the audit log.
     pub fn name(&self) -> &Arc<str> {
-        &self.seen.name
+        &self.data.name
     }
 
     /// The name of the user who signed in through the identity provider. Their changes are recorded under it.
     pub fn user(&self) -> Option<&str> {
-        self.seen.user.as_deref()
+        self.data.user.as_deref()
     }
 
-    pub(super) fn check_tenant(&self, named: Option<&[u8]>) -> Result<(), AuthError> {
-        match (&self.seen.tenant, named) {
-            (Some(own), Some(named)) if own.as_bytes() != named => Err(AuthError::OtherTenant),
-            (None, _) if self.seen.principal.tenant.is_some() => Err(AuthError::NotYet),
+    pub(super) fn check_tenant(&self, requested: Option<&[u8]>) -> Result<(), AuthError> {
+        match (&self.data.tenant, requested) {
+            (Some(own), Some(requested)) if own.as_bytes() != requested => Err(AuthError::OtherTenant),
+            (None, _) if self.data.principal.tenant.is_some() => Err(AuthError::NotReady),
             _ => Ok(()),
         }
     }
 
-    pub(super) fn check_end(&self) -> Result<(), AuthError> {
-        let End { expires_ms, signed_by, .. } = &self.seen.end;
-        let is_over = expires_ms.is_some_and(|end| end <= now_ms())
+    pub(super) fn check_expiry(&self) -> Result<(), AuthError> {
+        let Validity { expires_ms, signed_by, .. } = &self.data.validity;
+        let is_expired = expires_ms.is_some_and(|expiry| expiry <= now_ms())
             || signed_by.as_ref().is_some_and(|key| key.strong_count() == 0);
-        if is_over { Err(AuthError::Ended) } else { Ok(()) }
+        if is_expired { Err(AuthError::Expired) } else { Ok(()) }
     }
 
-    /// Counts a call as one number; what asks about more counts the others by [`Session::spend`].
-    pub(super) fn take_turn(&self, is_check: bool) -> Result<(), AuthError> {
-        let wait = self.wait(is_check);
-        if !wait.is_zero() {
-            return Err(AuthError::TooFast(wait));
+    /// Charges a request to the rate limits as 1 number. A request with more numbers charges the rest with
+    /// [`Session::charge_numbers`].
+    pub(super) fn charge_request(&self, is_check: bool) -> Result<(), AuthError> {
+        let delay = self.delay(is_check);
+        if !delay.is_zero() {
+            return Err(AuthError::RateLimited(delay));
         }
         self.rates(is_check).for_each(|rate| rate.spend(1, STARTED.elapsed()));
         Ok(())
     }
 
-    /// Counts numbers that are asked about; how long to wait before the next ones, for whoever can.
-    pub(crate) fn spend(&self, numbers: usize) -> Duration {
-        if !self.seen.is_enforced {
+    /// Charges checked numbers to the rate limits. Returns the delay before the next ones are allowed, for callers that
+    /// can wait.
+    pub(crate) fn charge_numbers(&self, numbers: usize) -> Duration {
+        if !self.data.is_enforced {
             return Duration::ZERO;
         }
         self.rates(true).for_each(|rate| rate.spend(numbers, STARTED.elapsed()));
-        self.wait(true)
+        self.delay(true)
     }
 
-    fn wait(&self, is_check: bool) -> Duration {
-        self.rates(is_check).map(|rate| rate.wait(STARTED.elapsed())).max().unwrap_or_default()
+    fn delay(&self, is_check: bool) -> Duration {
+        self.rates(is_check).map(|rate| rate.wait_time(STARTED.elapsed())).max().unwrap_or_default()
     }
 
-    fn rates(&self, is_check: bool) -> impl Iterator<Item = &Rate> {
-        let of_key = self.seen.key_rates.as_deref().map(|rates| if is_check { &rates.checks } else { &rates.others });
-        of_key.into_iter().chain(self.seen.tenant_rate.as_deref().filter(|_| is_check))
+    fn rates(&self, is_check: bool) -> impl Iterator<Item = &RateLimiter> {
+        let key_rate = self.data.key_rates.as_deref().map(|rates| if is_check { &rates.checks } else { &rates.others });
+        key_rate.into_iter().chain(self.data.tenant_rate.as_deref().filter(|_| is_check))
     }
 
-    /// Whether the key is still good by all that this router knows now. Whoever has asked shards before knows of every
-    /// revocation that was acknowledged by then.
+    /// Fails if the credential has expired or is revoked in this router's current catalog. After a shard lookup, that
+    /// catalog has every revocation that was acknowledged before the lookup.
     pub fn recheck(&self) -> Result<(), AuthError> {
-        if !self.seen.is_enforced {
+        if !self.data.is_enforced {
             return Ok(());
         }
-        let Some(key) = self.seen.principal.key else {
-            return self.check_end();
+        let Some(key) = self.data.principal.key else {
+            return self.check_expiry();
         };
-        let known = self.seen.cluster.known();
-        if known.catalog.keys.revision == self.seen.revision {
-            return self.check_end();
+        let snapshot = self.data.cluster.snapshot();
+        if snapshot.catalog.keys.revision == self.data.keys_revision {
+            return self.check_expiry();
         }
-        let is_live = known.catalog.keys.all.get(&key).is_some_and(|record| record.is_live(now_ms()));
-        if is_live { Ok(()) } else { Err(AuthError::Ended) }
+        let is_live = snapshot.catalog.keys.all.get(&key).is_some_and(|record| record.is_active(now_ms()));
+        if is_live { Ok(()) } else { Err(AuthError::Expired) }
     }
 
-    /// The same for what asks no shard by itself, or changes something: some shards are asked whether there is a newer catalog.
-    /// While none of them answers, what this router knows must do.
-    pub(crate) async fn confirm(&self) -> Result<(), AuthError> {
-        if self.seen.principal.key.is_some() && self.seen.is_enforced {
-            // Of several blocks, and so most likely of several shards.
-            let numbers = (0..4).map(|at| PhoneNumber::from_u64(12_015_550_100 + at * 10_000).expect("a number"));
+    /// Like [`Session::recheck`], for requests that make changes or do no shard lookup. First runs a dummy check, so
+    /// that shards can report a newer catalog. If none responds, the cached catalog is used.
+    pub(crate) async fn refresh_and_recheck(&self) -> Result<(), AuthError> {
+        if self.data.principal.key.is_some() && self.data.is_enforced {
+            // The numbers are in different blocks, so they probably reach several shards.
+            let numbers = (0..4).map(|block| PhoneNumber::from_u64(12_015_550_100 + block * 10_000).expect("a number"));
             let numbers: Vec<PhoneNumber> = numbers.collect();
-            let deadline = tokio::time::Instant::now() + CONFIRM;
-            self.seen.cluster.check(&numbers, &CallScope::tenant(DEFAULT_TENANT_ID), "", deadline).await;
+            let deadline = tokio::time::Instant::now() + REFRESH_TIMEOUT;
+            self.data.cluster.check(&numbers, &CallScope::tenant(DEFAULT_TENANT_ID), "", deadline).await;
         }
         self.recheck()
     }
 
-    /// Ends when the key does.
-    pub async fn ended(self) -> AuthError {
-        let mut revisions = self.seen.cluster.cache().subscribe();
+    /// Completes when the credential expires or is revoked.
+    pub async fn invalidated(self) -> AuthError {
+        let mut revisions = self.data.cluster.cache().subscribe();
         loop {
             revisions.borrow_and_update();
-            if let Err(why) = self.recheck() {
-                return why;
+            if let Err(error) = self.recheck() {
+                return error;
             }
-            let End { expires_ms, signed_by, .. } = &self.seen.end;
-            let left = expires_ms.map(|end| Duration::from_millis(end.saturating_sub(now_ms())));
-            let left = if signed_by.is_some() { left.map(|left| left.min(SIGNED)) } else { left };
+            let Validity { expires_ms, signed_by, .. } = &self.data.validity;
+            let remaining = expires_ms.map(|expiry| Duration::from_millis(expiry.saturating_sub(now_ms())));
+            let remaining = if signed_by.is_some() {
+                remaining.map(|remaining| remaining.min(SIGNING_KEY_POLL_INTERVAL))
+            } else {
+                remaining
+            };
             tokio::select! {
                 changed = revisions.changed() => if changed.is_err() { std::future::pending::<()>().await },
-                () = tokio::time::sleep(left.unwrap_or(Duration::MAX)), if left.is_some() => {}
+                () = tokio::time::sleep(remaining.unwrap_or(Duration::MAX)), if remaining.is_some() => {}
             }
         }
     }

@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use crate::{RequestContext, Stages};
 
 /// A check is compared with this many of the newest batches, which bounds the work when every check has another campaign.
-const OPEN_BATCHES: usize = 16;
+const MAX_OPEN_BATCHES: usize = 16;
 
 /// The checks that wait for the next lookup.
 #[derive(Default)]
@@ -52,7 +52,7 @@ async fn flush<C: PendingCheck>(stages: Arc<Stages>) {
     let queue = std::mem::take(&mut *C::queue(&stages.batcher).lock());
     let mut batches: Vec<Vec<C>> = Vec::new();
     for check in queue {
-        match batches.iter_mut().rev().take(OPEN_BATCHES).find(|batch| check.can_join(batch)) {
+        match batches.iter_mut().rev().take(MAX_OPEN_BATCHES).find(|batch| check.can_join(batch)) {
             Some(batch) => batch.push(check),
             None => batches.push(vec![check]),
         }
@@ -62,11 +62,12 @@ async fn flush<C: PendingCheck>(stages: Arc<Stages>) {
     }
 }
 
-/// Whether one lookup serves both. gRPC clients send their timeouts in microseconds, so budgets within 1/16 count as equal.
-fn is_alike(one: &RequestContext, first: &RequestContext) -> bool {
-    one.ticket.0.api == first.ticket.0.api
-        && one.scope == first.scope
-        && one.options.profile == first.options.profile
-        && (one.call_later, one.with_hours) == (first.call_later, first.with_hours)
-        && one.ticket.0.budget.abs_diff(first.ticket.0.budget) <= first.ticket.0.budget / 16
+/// Whether both checks can use one lookup. gRPC clients send their timeouts in microseconds, so time budgets within
+/// 1/16 count as equal.
+fn can_share_lookup(candidate: &RequestContext, first: &RequestContext) -> bool {
+    candidate.ticket.0.api == first.ticket.0.api
+        && candidate.scope == first.scope
+        && candidate.options.profile == first.options.profile
+        && (candidate.call_later, candidate.with_hours) == (first.call_later, first.with_hours)
+        && candidate.ticket.0.budget.abs_diff(first.ticket.0.budget) <= first.ticket.0.budget / 16
 }

@@ -3,36 +3,37 @@
 use std::time::Duration;
 
 use dnc_core::number::PhoneNumber;
-use dnc_read::answer::Answer;
+use dnc_read::response::NumberResult;
 use dnc_retry::RetryPolicy;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::{Batcher, PendingCheck, enqueue, is_alike};
-use crate::evaluate::{Evaluation, Lookup, evaluate, is_traced};
+use super::{Batcher, PendingCheck, can_share_lookup, enqueue};
+use crate::evaluate::{Lookup, LookupResult, evaluate, is_traced};
 use crate::{CheckKind, RequestContext};
 
-/// How long the checks of a batch wait for each other. Those without a result by then are retried, and the others are answered.
-const PATIENCE: RetryPolicy = RetryPolicy::exact(Duration::from_millis(50), Duration::MAX);
+/// The time limit of each lookup attempt for a batch. When it expires, the checks that have a result complete, and the
+/// rest are retried.
+const ATTEMPT_TIMEOUTS: RetryPolicy = RetryPolicy::exact(Duration::from_millis(50), Duration::MAX);
 
 pub(super) struct SingleCheck {
     context: RequestContext,
     number: PhoneNumber,
-    reply: oneshot::Sender<Answer>,
+    reply: oneshot::Sender<NumberResult>,
 }
 
 /// Checks one number, together with the checks that arrive at the same time.
-pub(crate) async fn check(context: &RequestContext, number: PhoneNumber) -> Answer {
+pub(crate) async fn check(context: &RequestContext, number: PhoneNumber) -> NumberResult {
     if is_traced() {
         // Each check needs its own span, in its client's trace.
         let numbers = [number];
-        return Box::pin(evaluate(context, context.lookup(CheckKind::Single, &numbers))).await.answer(0, number);
+        return Box::pin(evaluate(context, context.lookup(CheckKind::Single, &numbers))).await.result_at(0, number);
     }
-    let (reply, answer) = oneshot::channel();
+    let (reply, receiver) = oneshot::channel();
     enqueue(context.stages(), SingleCheck { context: context.clone(), number, reply });
     // The sender is dropped only by a panic or at shutdown.
-    answer.await.unwrap_or_else(|_| Evaluation::unavailable(context, 1).answer(0, number))
+    receiver.await.unwrap_or_else(|_| LookupResult::unavailable(context, 1).result_at(0, number))
 }
 
 impl PendingCheck for SingleCheck {
@@ -41,17 +42,17 @@ impl PendingCheck for SingleCheck {
     }
 
     fn can_join(&self, batch: &[Self]) -> bool {
-        is_alike(&self.context, &batch[0].context)
+        can_share_lookup(&self.context, &batch[0].context)
     }
 
-    /// A shard that does not respond delays the checks of other shards by the first [`PATIENCE`] at most.
+    /// An unresponsive shard delays the checks of other shards by at most the first of [`ATTEMPT_TIMEOUTS`].
     async fn run(mut batch: Vec<Self>) {
         let deadline =
             Instant::now() + batch.iter().map(|check| check.context.ticket.0.budget).min().unwrap_or_default();
-        let mut patience = PATIENCE.backoff();
+        let mut timeouts = ATTEMPT_TIMEOUTS.backoff();
         // Nodes see the request id of the first check.
         while let Some(first) = batch.first() {
-            let retry_at = Some(Instant::now() + patience.next_delay()).filter(|at| batch.len() > 1 && *at < deadline);
+            let retry_at = Some(Instant::now() + timeouts.next_delay()).filter(|at| batch.len() > 1 && *at < deadline);
             let numbers: Vec<PhoneNumber> = batch.iter().map(|check| check.number).collect();
             let ids: Vec<_> = batch.iter().map(|check| check.context.audit_ids()).collect();
             let addresses: Vec<_> = batch.iter().map(|check| check.context.options.address).collect();
@@ -67,20 +68,20 @@ impl PendingCheck for SingleCheck {
                 deadline,
                 retry_at,
             };
-            let evaluation = evaluate(&first.context, lookup).await;
-            let mut unanswered = Vec::new();
+            let results = evaluate(&first.context, lookup).await;
+            let mut pending = Vec::new();
             for (at, check) in batch.into_iter().enumerate() {
-                let answer = evaluation.answer(at, check.number);
-                if Lookup::is_final(retry_at, answer.verdict()) {
-                    // The slot is free by the time the client has its response.
+                let result = results.result_at(at, check.number);
+                if Lookup::is_final(retry_at, result.verdict()) {
+                    // Free the admission slot before the client gets its response.
                     drop(check.context);
                     // The client may have disconnected.
-                    let _ = check.reply.send(answer);
+                    let _ = check.reply.send(result);
                 } else {
-                    unanswered.push(check);
+                    pending.push(check);
                 }
             }
-            batch = unanswered;
+            batch = pending;
         }
     }
 }

@@ -1,4 +1,5 @@
-//! The catalog travels with the checks: whoever is behind gets the newer one from the one ahead.
+//! Catalog gossip. Checks reveal whether the router or a node has an outdated catalog, and that side then gets the
+//! newer one from the other.
 
 use std::time::Duration;
 
@@ -6,7 +7,7 @@ use dnc_core::catalog::Catalog;
 use dnc_core::ids::NodeId;
 use dnc_core::{codec, release};
 use dnc_meta_client::discovery::{self, ClusterId, DiscoveryReply};
-use dnc_meta_client::{CatalogCache, CatalogSnapshot, MetaClient, NotTaken};
+use dnc_meta_client::{CatalogCache, CatalogSnapshot, MetaClient, OfferError};
 use dnc_proto::internal as wire;
 use dnc_tls::Tls;
 use futures::StreamExt;
@@ -16,71 +17,70 @@ use tokio_util::sync::CancellationToken;
 
 use super::{ShardClient, nodes};
 
-/// How long one exchange with a node may take.
-const ATTEMPT: Duration = Duration::from_millis(300);
-/// Pause between rounds.
-const PAUSE: Duration = Duration::from_millis(20);
-/// Nodes that one check asks at a time.
-const PULLS_AT_ONCE: usize = 3;
-/// Checks that ask nodes at a time.
-pub(super) const CHECKS_AT_ONCE: usize = 4;
-/// How often seeds are asked while the catalog is not known at all.
-const SEED_PAUSE: Duration = Duration::from_millis(500);
+const RPC_TIMEOUT: Duration = Duration::from_millis(300);
+/// The delay between rounds of pulling from all nodes.
+const PULL_INTERVAL: Duration = Duration::from_millis(20);
+/// The most nodes that one check pulls from concurrently.
+const MAX_CONCURRENT_PULLS: usize = 3;
+/// The most checks that pull a catalog concurrently.
+pub(super) const MAX_PULLING_CHECKS: usize = 4;
+/// How often seed nodes are polled while the router has no catalog.
+const SEED_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 // === impl ShardClient ===
 
 impl ShardClient {
-    /// Gets a catalog of at least this revision, from any node or from the meta group by way of the cache, whichever is
-    /// faster; `first` is the node that named it. Gives up at the deadline.
+    /// Waits until the catalog has reached `revision`, or until the deadline. The catalog comes from a node or from the
+    /// meta group (through the cache), whichever is faster. `first` is the node that reported the revision.
     pub async fn catch_up(&self, revision: u64, first: Option<NodeId>, deadline: Instant) {
-        let limit = deadline.saturating_duration_since(Instant::now());
+        let remaining = deadline.saturating_duration_since(Instant::now());
         tokio::select! {
             biased;
-            _ = self.cache().wait_for(limit, |catalog| catalog.revision >= revision) => {}
-            () = self.pull_on(first) => {}
+            _ = self.cache().wait_for(remaining, |catalog| catalog.revision >= revision) => {}
+            () = self.pull_loop(first) => {}
         }
     }
 
-    /// Asks nodes for a newer catalog, again and again; ends only by being dropped.
-    async fn pull_on(&self, first: Option<NodeId>) {
-        let _turn = self.inner.pulls.acquire().await;
+    /// Polls the nodes for a newer catalog until the future is dropped.
+    async fn pull_loop(&self, first: Option<NodeId>) {
+        let _permit = self.inner.pull_permits.acquire().await;
         loop {
-            let known = self.known();
-            let order = self.inner.nodes.order(&known.catalog, first);
+            let snapshot = self.snapshot();
+            let order = self.inner.nodes.preferred_order(&snapshot.catalog, first);
             futures::stream::iter(order)
-                .map(|node| self.pull(node, &known))
-                .buffer_unordered(PULLS_AT_ONCE)
+                .map(|node| self.pull(node, &snapshot))
+                .buffer_unordered(MAX_CONCURRENT_PULLS)
                 .for_each(async |()| {})
                 .await;
-            sleep(PAUSE).await;
+            sleep(PULL_INTERVAL).await;
         }
     }
 
-    /// Asks one node for a newer catalog.
-    async fn pull(&self, node: NodeId, known: &CatalogSnapshot) {
-        let Ok(mut client) = self.inner.nodes.client(&known.catalog, node) else {
+    /// Requests a newer catalog from one node.
+    async fn pull(&self, node: NodeId, snapshot: &CatalogSnapshot) {
+        let Ok(mut client) = self.inner.nodes.client(&snapshot.catalog, node) else {
             return;
         };
-        let message = wire::GetCatalogRequest { newer_than: known.catalog.revision };
-        let request = nodes::request(&known.catalog, node, message, ATTEMPT);
-        if let Ok(Ok(copy)) = timeout(ATTEMPT, client.get_catalog(request)).await {
-            take(self.cache(), copy.into_inner());
+        let message = wire::GetCatalogRequest { newer_than: snapshot.catalog.revision };
+        let request = nodes::request(&snapshot.catalog, node, message, RPC_TIMEOUT);
+        if let Ok(Ok(copy)) = timeout(RPC_TIMEOUT, client.get_catalog(request)).await {
+            install_catalog(self.cache(), copy.into_inner());
         }
     }
 
-    /// Gives a node that is behind this router's catalog, without waiting for it; unless it is being given one.
-    pub fn offer_soon(&self, node: NodeId, known: &CatalogSnapshot) {
-        let Ok(mut client) = self.inner.nodes.client(&known.catalog, node) else {
+    /// Sends this router's catalog to an outdated node in the background, unless a push to that node is in flight.
+    pub fn push_catalog(&self, node: NodeId, snapshot: &CatalogSnapshot) {
+        let Ok(mut client) = self.inner.nodes.client(&snapshot.catalog, node) else {
             return;
         };
-        let Some(offer) = self.inner.nodes.offer(node) else {
+        let Some(guard) = self.inner.nodes.try_start_push(node) else {
             return;
         };
-        let message = wire::CatalogCopy { revision: known.catalog.revision, catalog: self.encoded(known) };
-        let request = nodes::request(&known.catalog, node, message, ATTEMPT);
+        let message = wire::CatalogCopy { revision: snapshot.catalog.revision, catalog: self.encode_catalog(snapshot) };
+        let request = nodes::request(&snapshot.catalog, node, message, RPC_TIMEOUT);
         tokio::spawn(async move {
-            let _offer = offer;
-            match timeout(ATTEMPT, client.offer_catalog(request)).await {
+            let _guard = guard;
+            match timeout(RPC_TIMEOUT, client.offer_catalog(request)).await {
                 Ok(Ok(_)) => {}
                 Ok(Err(error)) => tracing::debug!(node, %error, "failed to send the catalog to node"),
                 Err(_) => tracing::debug!(node, "timed out sending the catalog to node"),
@@ -88,14 +88,14 @@ impl ShardClient {
         });
     }
 
-    /// The catalog, encoded once for each revision.
-    fn encoded(&self, known: &CatalogSnapshot) -> Vec<u8> {
-        let mut encoded = self.inner.encoded.lock();
-        let revision = known.catalog.revision;
+    /// Encodes the catalog, and caches the bytes of the newest revision.
+    fn encode_catalog(&self, snapshot: &CatalogSnapshot) -> Vec<u8> {
+        let mut encoded = self.inner.encoded_catalog.lock();
+        let revision = snapshot.catalog.revision;
         if encoded.0 == revision {
             return encoded.1.clone();
         }
-        let bytes = codec::encode(&known.catalog);
+        let bytes = codec::encode(&snapshot.catalog);
         if encoded.0 < revision {
             *encoded = (revision, bytes.clone());
         }
@@ -103,17 +103,22 @@ impl ShardClient {
     }
 }
 
-/// Asks seed nodes for a catalog until one is known: for a router that starts while the meta group is down. It must be that of
-/// the cluster that most of them belong to.
-pub async fn seed(meta: MetaClient, cache: CatalogCache, seeds: Vec<String>, stop: CancellationToken) {
-    let mut refused = false;
+/// Polls seed nodes until the router has a catalog, so that it can start while the meta group is down. Accepts only the
+/// catalog of the cluster that most seeds belong to.
+pub async fn load_from_seeds(meta: MetaClient, cache: CatalogCache, seeds: Vec<String>, stop: CancellationToken) {
+    let mut error_logged = false;
     while cache.get().catalog.revision == 0 && !seeds.is_empty() {
-        let copies: Vec<_> =
-            join_all(seeds.iter().map(|address| copy_of(meta.tls(), address))).await.into_iter().flatten().collect();
-        let said = copies.iter().filter_map(|(address, catalog)| Some((address.clone(), said(catalog)?))).collect();
-        match discovery::choose(&seeds, &said) {
+        let copies: Vec<_> = join_all(seeds.iter().map(|address| fetch_catalog(meta.tls(), address)))
+            .await
+            .into_iter()
+            .flatten()
+            .collect();
+        let discovered =
+            copies.iter().filter_map(|(address, catalog)| Some((address.clone(), discovery_reply(catalog)?))).collect();
+        match discovery::choose(&seeds, &discovered) {
             Ok(Some(cluster)) => {
-                let is_ours = |address: &String| said.get(address).is_some_and(|said| said.cluster == cluster);
+                let is_ours =
+                    |address: &String| discovered.get(address).is_some_and(|discovered| discovered.cluster == cluster);
                 for (_, catalog) in copies.into_iter().filter(|(address, _)| is_ours(address)) {
                     if let Err(error) = cache.offer(catalog) {
                         tracing::error!(%error, "rejected the catalog from a node");
@@ -124,42 +129,42 @@ pub async fn seed(meta: MetaClient, cache: CatalogCache, seeds: Vec<String>, sto
                 }
             }
             Ok(None) => {}
-            Err(error) if !refused => {
+            Err(error) if !error_logged => {
                 tracing::error!(%error, "cannot load the catalog from the configured nodes");
-                refused = true;
+                error_logged = true;
             }
             Err(_) => {}
         }
         tokio::select! {
             () = stop.cancelled() => return,
-            () = sleep(SEED_PAUSE) => {}
+            () = sleep(SEED_POLL_INTERVAL) => {}
         }
     }
 }
 
-/// The catalog of the node at an address, if it has one.
-async fn copy_of(tls: &Tls, address: &str) -> Option<(String, Catalog)> {
+/// Fetches the catalog of the node at `address`, if it has one.
+async fn fetch_catalog(tls: &Tls, address: &str) -> Option<(String, Catalog)> {
     let channel = nodes::connect(tls, address).inspect_err(|_| tracing::warn!(address, "invalid node address")).ok()?;
     let request = tonic::Request::new(wire::GetCatalogRequest { newer_than: 0 });
-    let copy = timeout(ATTEMPT, nodes::client(channel).get_catalog(request)).await.ok()?.ok()?.into_inner();
+    let copy = timeout(RPC_TIMEOUT, nodes::client(channel).get_catalog(request)).await.ok()?.ok()?.into_inner();
     Some((address.to_owned(), release::open_catalog(&copy.catalog).ok()?))
 }
 
-/// Which cluster a catalog is of, and where its nodes serve.
-fn said(catalog: &Catalog) -> Option<DiscoveryReply> {
+/// Extracts the cluster ID and the nodes' service addresses from a catalog.
+fn discovery_reply(catalog: &Catalog) -> Option<DiscoveryReply> {
     let others = catalog.nodes.values().map(|node| node.addresses.service.clone()).collect();
-    Some(DiscoveryReply { cluster: ClusterId(catalog.founding.as_ref()?.cluster), others })
+    Some(DiscoveryReply { cluster: ClusterId(catalog.bootstrap.as_ref()?.cluster), peers: others })
 }
 
-/// Takes a copy of the catalog in, if it is one and newer.
-fn take(cache: &CatalogCache, copy: wire::CatalogCopy) -> bool {
+/// Offers a received catalog to the cache. Returns whether it was valid and newer.
+fn install_catalog(cache: &CatalogCache, copy: wire::CatalogCopy) -> bool {
     if copy.catalog.is_empty() {
         return false;
     }
     match cache.offer_encoded(&copy.catalog) {
         Ok(newer) => newer,
-        // Said already, once.
-        Err(NotTaken::TooOld(_)) => false,
+        // The cache has already logged this once.
+        Err(OfferError::TooOld(_)) => false,
         Err(error) => {
             tracing::error!(%error, "rejected the catalog from a node");
             false

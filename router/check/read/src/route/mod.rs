@@ -1,17 +1,18 @@
-//! From numbers to what the replicas know of them.
+//! Looks numbers up in the shards' replicas and evaluates the results.
 //!
-//! A check takes one catalog snapshot, groups its numbers by shard, and queries each shard's leader under its lease,
-//! or otherwise a majority of its replicas ([`ask`]). It combines the responses by the read rule ([`shard_read`]) and
-//! evaluates them against the snapshot's view. If this router or a node has an outdated catalog, it gets the newer
-//! one before the check continues ([`gossip`]). Nothing here parses requests or serializes responses.
+//! A check takes one catalog snapshot, groups its numbers by shard, and queries each shard's leader under its lease, or
+//! otherwise a majority of its replicas ([`fanout`]). It combines the responses by the read rule ([`shard_read`]) and
+//! evaluates them against the snapshot's view: its active list versions, tenants and rules. If this router or a node
+//! has an outdated catalog, it gets the newer one before the check continues ([`gossip`]). Nothing here parses requests
+//! or serializes responses.
 
-mod ask;
+mod duplicates;
+mod evaluate;
+mod fanout;
 pub mod gossip;
-mod judging;
-mod listed;
+mod node_response;
 mod nodes;
 mod plan;
-mod repeats;
 mod shard_read;
 mod transport;
 
@@ -21,9 +22,9 @@ use std::time::Duration;
 use arc_swap::ArcSwapOption;
 use dnc_core::ids::NodeId;
 use dnc_core::number::PhoneNumber;
-use dnc_core::verdict::{CallScope, Now};
+use dnc_core::verdict::{CallScope, CheckTime};
 use dnc_core::view::View;
-use dnc_meta_client::nodes::Dial;
+use dnc_meta_client::nodes::NodeConnector;
 use dnc_meta_client::{CatalogCache, CatalogSnapshot, MetaClient};
 use dnc_planted::Bug;
 use jiff::civil::Date;
@@ -31,36 +32,37 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-use self::judging::JudgementCache;
-pub use self::judging::Judgements;
+use self::evaluate::EvaluationCache;
+pub use self::evaluate::Evaluations;
 pub use self::nodes::Nodes;
-use self::plan::ByShard;
+use self::plan::ShardGroups;
 use self::shard_read::ShardRead;
 use dnc_clock as clock;
 
-/// How long a check runs before it is searched for [`repeats`]. A check that finishes sooner does not pay for the search.
-const SLOW: Duration = Duration::from_millis(100);
+/// How long a check runs before it is searched for [`duplicates`]. A check that finishes sooner does not pay for the
+/// search.
+const DEDUP_DELAY: Duration = Duration::from_millis(100);
 
-/// The way to the shards. Clones share it.
+/// The client that reads from the shards. Clones share its state.
 #[derive(Clone)]
 pub struct ShardClient {
     inner: Arc<Inner>,
 }
 
-/// What a route takes from the world around it.
+/// The network and clock of a [`ShardClient`], which tests can replace.
 pub struct Environment {
-    /// How nodes are reached.
-    pub dial: Dial,
-    /// What time it is, for judging; none as long as that is not known: then no number is clear.
-    pub now: fn() -> Option<Now>,
+    /// Opens connections to nodes.
+    pub dial: NodeConnector,
+    /// Returns the cluster time, or `None` until it is known. Without it, no number is CLEAR.
+    pub now: fn() -> Option<CheckTime>,
 }
 
-/// How replicas are asked.
+/// How replicas are queried.
 #[derive(Clone, Copy, Debug)]
 pub struct ReadPolicy {
-    /// After so long a further one is.
+    /// How long to wait for a response before also querying another replica.
     pub hedge: Duration,
-    /// Whether a leader's answer suffices while it is under its lease.
+    /// Whether the response of a leader that holds its lease is sufficient.
     pub leases: bool,
 }
 
@@ -68,56 +70,61 @@ struct Inner {
     meta: MetaClient,
     cache: CatalogCache,
     nodes: Nodes,
-    now: fn() -> Option<Now>,
-    reading: ReadPolicy,
-    /// Checks that may ask nodes for a newer catalog at a time; the others wait for what these bring.
-    pulls: Semaphore,
-    /// The catalog as it was last encoded, with its revision.
-    encoded: Mutex<(u64, Vec<u8>)>,
-    /// What was judged by the view that judged last.
-    judged: ArcSwapOption<JudgementCache>,
+    now: fn() -> Option<CheckTime>,
+    policy: ReadPolicy,
+    /// Limits the checks that fetch a newer catalog from nodes concurrently. The others wait for their result.
+    pull_permits: Semaphore,
+    /// The revision and bytes of the newest catalog that was encoded.
+    encoded_catalog: Mutex<(u64, Vec<u8>)>,
+    /// The cache for the most recently used view.
+    evaluation_cache: ArcSwapOption<EvaluationCache>,
 }
 
-/// Judged numbers.
+/// The results of one check.
 #[derive(Clone, Debug)]
 pub struct CheckResults {
-    /// The view that judged all of them.
+    /// The view that all numbers were evaluated against.
     pub view: Arc<View>,
-    /// One for each number, in their order.
-    pub judgements: Judgements,
+    /// One for each number, in request order.
+    pub evaluations: Evaluations,
 }
 
 // === impl ShardClient ===
 
 impl ShardClient {
-    /// A way to the shards.
-    pub fn new(meta: MetaClient, cache: CatalogCache, reading: ReadPolicy) -> ShardClient {
-        let world = Environment { dial: nodes::tcp(meta.tls()), now: dnc_clock::judging };
-        ShardClient::within(world, meta, cache, reading)
+    /// Creates a client that uses TCP and the cluster clock.
+    pub fn new(meta: MetaClient, cache: CatalogCache, policy: ReadPolicy) -> ShardClient {
+        let env = Environment { dial: nodes::tcp(meta.tls()), now: dnc_clock::synced_now };
+        ShardClient::with_environment(env, meta, cache, policy)
     }
 
-    /// The same in another world than this one.
-    pub fn within(world: Environment, meta: MetaClient, cache: CatalogCache, reading: ReadPolicy) -> ShardClient {
+    /// Creates a client with a custom network and clock.
+    pub fn with_environment(
+        env: Environment,
+        meta: MetaClient,
+        cache: CatalogCache,
+        policy: ReadPolicy,
+    ) -> ShardClient {
         ShardClient {
             inner: Arc::new(Inner {
                 meta,
                 cache,
-                nodes: Nodes::new(world.dial),
-                now: world.now,
-                reading,
-                pulls: Semaphore::new(gossip::CHECKS_AT_ONCE),
-                encoded: Mutex::default(),
-                judged: ArcSwapOption::empty(),
+                nodes: Nodes::new(env.dial),
+                now: env.now,
+                policy,
+                pull_permits: Semaphore::new(gossip::MAX_PULLING_CHECKS),
+                encoded_catalog: Mutex::default(),
+                evaluation_cache: ArcSwapOption::empty(),
             }),
         }
     }
 
-    /// The catalog as this router knows it.
-    pub fn known(&self) -> Arc<CatalogSnapshot> {
+    /// This router's current copy of the catalog.
+    pub fn snapshot(&self) -> Arc<CatalogSnapshot> {
         self.inner.cache.get()
     }
 
-    /// Whether it is known what time it is.
+    /// Whether the cluster time is known yet.
     pub fn knows_time(&self) -> bool {
         (self.inner.now)().is_some()
     }
@@ -127,109 +134,111 @@ impl ShardClient {
         &self.inner.nodes
     }
 
-    /// The meta group.
+    /// The client of the meta group.
     pub fn meta(&self) -> &MetaClient {
         &self.inner.meta
     }
 
-    /// The catalog's cache.
+    /// The catalog cache.
     pub fn cache(&self) -> &CatalogCache {
         &self.inner.cache
     }
 
-    /// Judges numbers for one asker, all by one view. Never fails: what cannot be known by the deadline is UNKNOWN. So is all when
-    /// the cluster has gone on without this release: what lists a number may be something that it does not know.
+    /// Evaluates numbers for one call scope, all against the same view.
+    ///
+    /// Never fails: a number without a result by the deadline is UNKNOWN. All numbers are UNKNOWN if this release is
+    /// too old for the cluster's feature level, because a feature that it does not know could list them.
     pub async fn check(
         &self,
         numbers: &[PhoneNumber],
-        asker: &CallScope,
+        scope: &CallScope,
         request_id: &str,
         deadline: Instant,
     ) -> CheckResults {
-        if numbers.len() < repeats::MANY {
-            return self.check_as_given(numbers, asker, request_id, deadline).await;
+        if numbers.len() < duplicates::MIN_OCCURRENCES {
+            return self.check_as_given(numbers, scope, request_id, deadline).await;
         }
         // Boxed, so that the future of a single check does not grow.
-        Box::pin(self.check_many(numbers, asker, request_id, deadline)).await
+        Box::pin(self.check_many(numbers, scope, request_id, deadline)).await
     }
 
-    /// Starts again with each number once if the check is slow and repeats a number many times.
+    /// Restarts the check without duplicates if it is slow and contains one number many times.
     async fn check_many(
         &self,
         numbers: &[PhoneNumber],
-        asker: &CallScope,
+        scope: &CallScope,
         request_id: &str,
         deadline: Instant,
     ) -> CheckResults {
         let distinct = tokio::select! {
             biased;
-            results = self.check_as_given(numbers, asker, request_id, deadline) => return results,
+            results = self.check_as_given(numbers, scope, request_id, deadline) => return results,
             Some(distinct) = async {
-                tokio::time::sleep(SLOW).await;
-                repeats::distinct(numbers)
+                tokio::time::sleep(DEDUP_DELAY).await;
+                duplicates::distinct(numbers)
             } => distinct,
         };
-        let mut results = self.check_as_given(&distinct.numbers, asker, request_id, deadline).await;
-        results.judgements.rearrange(&distinct.indices);
+        let mut results = self.check_as_given(&distinct.numbers, scope, request_id, deadline).await;
+        results.evaluations.rearrange(&distinct.indices);
         results
     }
 
     async fn check_as_given(
         &self,
         numbers: &[PhoneNumber],
-        asker: &CallScope,
+        scope: &CallScope,
         request_id: &str,
         deadline: Instant,
     ) -> CheckResults {
         loop {
-            // One catalog judges what was asked by it.
-            let known = self.known();
-            if known.too_old.is_some() {
-                return self.judge_all(numbers.len(), asker, &known.view, &[]);
+            // The queries and their evaluation must use the same catalog.
+            let snapshot = self.snapshot();
+            if snapshot.too_old.is_some() {
+                return self.evaluate_all(numbers.len(), scope, &snapshot.view, &[]);
             }
-            let by_shard = ByShard::of(numbers, known.catalog.shard_map.shards());
-            let mut reads = by_shard.reads(&known.catalog);
-            let named = self.ask(&mut reads, &known, true, request_id, deadline).await;
+            let by_shard = ShardGroups::new(numbers, snapshot.catalog.shard_map.shards());
+            let mut reads = by_shard.reads(&snapshot.catalog);
+            let newest = self.fan_out(&mut reads, &snapshot, true, request_id, deadline).await;
             let barrier = reads.iter().filter_map(ShardRead::barrier).max();
-            let needed = barrier.unwrap_or(0).max(named.revision);
-            if needed <= known.catalog.revision || dnc_planted::is(Bug::JudgeByOldCatalog) {
-                return self.judge_all(numbers.len(), asker, &known.view, &reads);
+            let needed = barrier.unwrap_or(0).max(newest.revision);
+            if needed <= snapshot.catalog.revision || dnc_planted::is(Bug::EvaluateWithOldCatalog) {
+                return self.evaluate_all(numbers.len(), scope, &snapshot.view, &reads);
             }
-            // A replica knows of a newer catalog: what it lists may not be missed.
-            self.catch_up(needed, named.by, deadline).await;
+            // A replica knows of a newer catalog, which may list more numbers. Fetch it and retry.
+            self.catch_up(needed, newest.reported_by, deadline).await;
             if Instant::now() >= deadline {
-                return self.judge_all(numbers.len(), asker, &self.known().view, &[]);
+                return self.evaluate_all(numbers.len(), scope, &self.snapshot().view, &[]);
             }
         }
     }
 
-    /// Whether an answer is from the node that was asked. If not, the connection leads to another one and is given up.
-    pub fn is_from(&self, asked: NodeId, answered: NodeId) -> bool {
-        if asked != answered {
-            tracing::warn!(asked, answered, "a different node responded at this node's address");
+    /// Whether a response came from the expected node. If not, drops the connection, which leads to a different node.
+    pub fn verify_responder(&self, expected: NodeId, actual: NodeId) -> bool {
+        if expected != actual {
+            tracing::warn!(asked = expected, answered = actual, "a different node responded at this node's address");
             metrics::counter!("dnc_router_wrong_node_total").increment(1);
-            self.inner.nodes.disconnect(asked);
+            self.inner.nodes.disconnect(expected);
         }
-        asked == answered
+        expected == actual
     }
 
-    fn judge_all(&self, numbers: usize, asker: &CallScope, view: &Arc<View>, reads: &[ShardRead<'_>]) -> CheckResults {
+    fn evaluate_all(&self, count: usize, scope: &CallScope, view: &Arc<View>, reads: &[ShardRead<'_>]) -> CheckResults {
         let (now, reads) = match (self.inner.now)() {
             Some(now) => (now, reads),
-            // No list's age is known.
+            // Without the cluster time, the age of lists is unknown, so all results are unavailable.
             None => (clock::now(), &[][..]),
         };
-        let cache = self.judgement_cache(view, now.today);
-        CheckResults { view: Arc::clone(view), judgements: judging::judge_all(numbers, asker, &cache, reads, now) }
+        let cache = self.evaluation_cache(view, now.today);
+        CheckResults { view: Arc::clone(view), evaluations: evaluate::evaluate_all(count, scope, &cache, reads, now) }
     }
 
-    /// The cache of a view and a day; a new one begins when either changes.
-    fn judgement_cache(&self, view: &Arc<View>, today: Date) -> Arc<JudgementCache> {
-        match self.inner.judged.load_full() {
-            Some(cache) if cache.is_of(view, today) => cache,
+    /// Returns the cache for this view and day. A new cache replaces it when either changes.
+    fn evaluation_cache(&self, view: &Arc<View>, today: Date) -> Arc<EvaluationCache> {
+        match self.inner.evaluation_cache.load_full() {
+            Some(cache) if cache.is_for(view, today) => cache,
             _ => {
-                let cache = Arc::new(JudgementCache::new(Arc::clone(view), today));
-                self.inner.judged.store(Some(Arc::clone(&cache)));
+                let cache = Arc::new(EvaluationCache::new(Arc::clone(view), today));
+                self.inner.evaluation_cache.store(Some(Arc::clone(&cache)));
                 cache
             }
         }

@@ -1,4 +1,4 @@
-//! Whom to ask: numbers by shard, and of each shard's replicas the ones most likely to answer. Pure.
+//! Plans a check: groups its numbers by shard, and selects the replicas that are most likely to respond. No I/O.
 
 use dnc_core::catalog::Catalog;
 use dnc_core::ids::{NodeId, ShardId};
@@ -8,65 +8,66 @@ use dnc_proto::internal::NodeCheckRequest;
 use super::nodes::Health;
 use super::shard_read::{Hosts, ShardRead};
 
-/// Most numbers that a node is asked about in one call.
+/// The most numbers in one request to a node.
 const MAX_NUMBERS: usize = NodeCheckRequest::MAX_NUMBERS;
 
-/// The numbers of a check, those of each shard together.
-pub struct ByShard {
-    /// The shards that have any, each with the place where its numbers end.
+/// The numbers of a check, grouped by shard.
+pub struct ShardGroups {
+    /// Each shard that has numbers, with the end offset of its group in `numbers`.
     ends: Vec<(ShardId, usize)>,
     numbers: Vec<PhoneNumber>,
-    /// Where each of them was.
+    /// Each number's position in the request.
     positions: Vec<u32>,
 }
 
-// === impl ByShard ===
+// === impl ShardGroups ===
 
-impl ByShard {
-    /// Groups numbers by the shard that keeps their block, of so many; without any shard there is no group.
-    pub fn of(numbers: &[PhoneNumber], shards: u32) -> ByShard {
+impl ShardGroups {
+    /// Groups numbers by the shard that stores their block. There are no groups if `shards` is 0.
+    pub fn new(numbers: &[PhoneNumber], shards: u32) -> ShardGroups {
         if let ([number], 1..) = (numbers, shards) {
             let ends = vec![(ShardId(number.block().shard(shards)), 1)];
-            return ByShard { ends, numbers: vec![*number], positions: vec![0] };
+            return ShardGroups { ends, numbers: vec![*number], positions: vec![0] };
         }
         let Some(first) = numbers.first().filter(|_| shards > 0) else {
-            return ByShard { ends: Vec::new(), numbers: Vec::new(), positions: Vec::new() };
+            return ShardGroups { ends: Vec::new(), numbers: Vec::new(), positions: Vec::new() };
         };
-        // By themselves: some processors take three times as long for both in one loop, and begin again whenever they read a count too soon.
-        let homes: Vec<u32> = numbers.iter().map(|number| number.block().shard(shards)).collect();
-        // First how many numbers each shard has, then where its next one belongs.
-        let mut places = vec![0; shards as usize];
-        homes.iter().for_each(|shard| places[*shard as usize] += 1);
-        let mut ends = Vec::with_capacity(places.len().min(numbers.len()));
+        // Hash and count in separate loops. A combined loop takes 3 times as long on some CPUs, which restart whenever
+        // they speculatively load a count too early.
+        let shard_ids: Vec<u32> = numbers.iter().map(|number| number.block().shard(shards)).collect();
+        // A counting sort: `offsets` first holds each shard's count, and then the offset for its next number.
+        let mut offsets = vec![0; shards as usize];
+        shard_ids.iter().for_each(|shard| offsets[*shard as usize] += 1);
+        let mut ends = Vec::with_capacity(offsets.len().min(numbers.len()));
         let mut end = 0;
-        for (shard, place) in (0..).zip(&mut places) {
-            let begin = end;
-            end += *place;
-            if end > begin {
+        for (shard, offset) in (0..).zip(&mut offsets) {
+            let start = end;
+            end += *offset;
+            if end > start {
                 ends.push((ShardId(shard), end));
             }
-            *place = begin;
+            *offset = start;
         }
-        let mut sorted = ByShard { ends, numbers: vec![*first; numbers.len()], positions: vec![0; numbers.len()] };
-        for ((position, number), shard) in (0..).zip(numbers).zip(homes) {
-            // Written back at once: after what else is written it would have to be read again.
-            let place = places[shard as usize];
-            places[shard as usize] = place + 1;
-            (sorted.numbers[place], sorted.positions[place]) = (*number, position);
+        let mut sorted = ShardGroups { ends, numbers: vec![*first; numbers.len()], positions: vec![0; numbers.len()] };
+        for ((position, number), shard) in (0..).zip(numbers).zip(shard_ids) {
+            // Store the new offset first. After the other stores, it would have to be loaded again.
+            let offset = offsets[shard as usize];
+            offsets[shard as usize] = offset + 1;
+            (sorted.numbers[offset], sorted.positions[offset]) = (*number, position);
         }
         sorted
     }
 
-    /// What is to be gathered of each shard, by a catalog of as many shards. Of one with more numbers than a node answers in one call
-    /// it is gathered in parts.
+    /// Creates a read for each shard, or several if its numbers exceed one request. `catalog` must have the shard count
+    /// that was used for grouping.
     pub fn reads<'a>(&'a self, catalog: &'a Catalog) -> Vec<ShardRead<'a>> {
-        let (mut begin, mut reads) = (0, Vec::with_capacity(self.ends.len()));
+        let (mut start, mut reads) = (0, Vec::with_capacity(self.ends.len()));
         for (shard, end) in &self.ends {
-            let own = std::mem::replace(&mut begin, *end)..*end;
-            let placed = catalog.shard_map.replicas(*shard);
-            let hosts = Hosts { placed, incoming: catalog.incoming(*shard).filter(|node| !placed.contains(node)) };
-            let numbers = self.numbers[own.clone()].chunks(MAX_NUMBERS);
-            let parts = numbers.zip(self.positions[own].chunks(MAX_NUMBERS));
+            let range = std::mem::replace(&mut start, *end)..*end;
+            let assigned = catalog.shard_map.replicas(*shard);
+            let hosts = Hosts { assigned, incoming: catalog.incoming(*shard).filter(|node| !assigned.contains(node)) };
+            let numbers = self.numbers[range.clone()].chunks(MAX_NUMBERS);
+            let parts = numbers.zip(self.positions[range].chunks(MAX_NUMBERS));
             let read =
                 |(numbers, positions)| ShardRead::new(*shard, catalog.generation(*shard), hosts, numbers, positions);
             reads.extend(parts.map(read));
@@ -75,8 +76,8 @@ impl ByShard {
     }
 }
 
-/// How many of these shard reads fit into one call; one at least.
-pub fn fitting(reads: &[ShardRead<'_>], indices: &[usize]) -> usize {
+/// How many of the leading `indices` fit in one request; at least 1.
+pub fn reads_that_fit(reads: &[ShardRead<'_>], indices: &[usize]) -> usize {
     let mut numbers = 0;
     let fits = |index: &&usize| {
         numbers += reads[**index].size();
@@ -85,39 +86,45 @@ pub fn fitting(reads: &[ShardRead<'_>], indices: &[usize]) -> usize {
     indices.iter().take_while(fits).count().max(1)
 }
 
-/// A replica's chance to answer soon, as far as this router knows.
+/// A replica, with the observations that predict how soon it will respond.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Candidate {
-    /// The node.
+    /// The node that hosts the replica.
     pub node: NodeId,
-    /// How it has answered lately.
+    /// How it has responded recently.
     pub health: Health,
-    /// It leads the shard.
+    /// Whether it is the shard's last known leader.
     pub leader: bool,
-    /// It answered last under its lease.
+    /// Whether the shard's leader held its lease in its last response.
     pub leased: bool,
 }
 
-/// Picks whom to `ask` first: the leader alone if it is likely to be under its lease and to answer soon, or if nobody is. Else as many replicas as make a majority: those
-/// that answer in time before those that do not, the leader among them when it is known (its log is the newest), the others by turns.
-pub fn first_wave(candidates: impl Iterator<Item = Candidate> + Clone, turn: usize, ask: impl FnMut(NodeId)) {
+/// Calls `select` for each replica to query first.
+///
+/// Selects only the leader if it probably holds its lease, is responsive, and no replica is healthier. Otherwise
+/// selects a majority: healthy replicas first, among equals the leader (its log is the newest), and then in round-robin
+/// order.
+pub fn first_wave(candidates: impl Iterator<Item = Candidate> + Clone, rotation: usize, select: impl FnMut(NodeId)) {
     let best = candidates.clone().map(|candidate| candidate.health).min();
-    // Where all are late they are busy or far away, and the leader is as good as any.
-    let alone = |candidate: &Candidate| {
-        candidate.leader && candidate.leased && candidate.health != Health::Silent && Some(candidate.health) == best
+    // If all replicas are slow, they are busy or distant, and the leader is as good as any.
+    let can_serve_alone = |candidate: &Candidate| {
+        candidate.leader
+            && candidate.leased
+            && candidate.health != Health::Unresponsive
+            && Some(candidate.health) == best
     };
-    if let Some(leader) = candidates.clone().find(alone) {
-        return std::iter::once(leader.node).for_each(ask);
+    if let Some(leader) = candidates.clone().find(can_serve_alone) {
+        return std::iter::once(leader.node).for_each(select);
     }
     let mut order: Vec<Candidate> = candidates.collect();
     let majority = order.len() / 2 + 1;
     if !order.is_empty() {
-        let start = turn % order.len();
+        let start = rotation % order.len();
         order.rotate_left(start);
     }
     order.sort_by_key(|candidate| (candidate.health, !candidate.leader));
     order.truncate(majority);
-    order.into_iter().map(|candidate| candidate.node).for_each(ask);
+    order.into_iter().map(|candidate| candidate.node).for_each(select);
 }
 
 #[cfg(test)]
@@ -125,68 +132,72 @@ mod tests {
     use super::*;
     use std::collections::BTreeSet;
 
-    use dnc_core::catalog::{Move, Plan, Purpose, ShardMap};
+    use dnc_core::catalog::{Move, Plan, PlanInfo, ShardMap};
     use dnc_core::ids::RequestId;
 
-    fn placed() -> Catalog {
+    fn eight_shard_catalog() -> Catalog {
         Catalog { shard_map: ShardMap { replicas: vec![vec![1, 2, 3]; 8] }, ..Catalog::default() }
     }
 
-    fn candidates(silent: &[NodeId], leader: NodeId) -> Vec<Candidate> {
-        let health = |node| if silent.contains(&node) { Health::Silent } else { Health::Well };
+    fn candidates(unresponsive: &[NodeId], leader: NodeId) -> Vec<Candidate> {
+        let health = |node| if unresponsive.contains(&node) { Health::Unresponsive } else { Health::Healthy };
         (1..=3).map(|node| Candidate { node, health: health(node), leader: node == leader, leased: false }).collect()
     }
 
-    fn first_wave(candidates: &[Candidate], turn: usize) -> Vec<NodeId> {
-        let mut asked = Vec::new();
-        super::first_wave(candidates.iter().copied(), turn, |node| asked.push(node));
-        asked
+    fn first_wave(candidates: &[Candidate], rotation: usize) -> Vec<NodeId> {
+        let mut selected = Vec::new();
+        super::first_wave(candidates.iter().copied(), rotation, |node| selected.push(node));
+        selected
     }
 
     #[test]
-    fn the_leader_is_asked_first_and_the_others_take_turns() {
-        let waves: BTreeSet<Vec<NodeId>> = (0..6).map(|turn| first_wave(&candidates(&[], 2), turn)).collect();
+    fn selects_leader_first_and_rotates_followers() {
+        let waves: BTreeSet<Vec<NodeId>> = (0..6).map(|rotation| first_wave(&candidates(&[], 2), rotation)).collect();
         assert!(waves.iter().all(|wave| wave.len() == 2 && wave[0] == 2));
         assert_eq!(waves.len(), 2);
     }
 
     #[test]
-    fn a_leader_under_its_lease_is_asked_alone_unless_others_answer_sooner() {
-        use Health::{Late, Silent, Well};
+    fn selects_only_leased_leader_unless_others_are_healthier() {
+        use Health::{Healthy, Slow, Unresponsive};
         let leased = |health: [Health; 3]| -> Vec<Candidate> {
-            let with =
+            let with_health =
                 |(candidate, health): (Candidate, Health)| Candidate { health, leased: candidate.leader, ..candidate };
-            candidates(&[], 2).into_iter().zip(health).map(with).collect()
+            candidates(&[], 2).into_iter().zip(health).map(with_health).collect()
         };
-        for turn in 0..6 {
-            assert_eq!(first_wave(&leased([Silent, Well, Well]), turn), [2]);
-            for slow in [Late, Silent] {
-                let without = first_wave(&leased([Well, slow, Well]), turn);
-                assert!(without.len() == 2 && !without.contains(&2));
+        for rotation in 0..6 {
+            assert_eq!(first_wave(&leased([Unresponsive, Healthy, Healthy]), rotation), [2]);
+            for slow in [Slow, Unresponsive] {
+                let wave = first_wave(&leased([Healthy, slow, Healthy]), rotation);
+                assert!(wave.len() == 2 && !wave.contains(&2));
             }
-            assert_eq!(first_wave(&leased([Late, Late, Late]), turn), [2], "all are busy: it is not made worse");
-            assert_eq!(first_wave(&leased([Well, Silent, Late]), turn), [1, 3], "late is better than never");
-            assert_eq!(first_wave(&leased([Silent, Silent, Silent]), turn).len(), 2);
+            assert_eq!(first_wave(&leased([Slow, Slow, Slow]), rotation), [2], "busy nodes should get no extra load");
+            assert_eq!(
+                first_wave(&leased([Healthy, Unresponsive, Slow]), rotation),
+                [1, 3],
+                "a slow node is preferred to an unresponsive one"
+            );
+            assert_eq!(first_wave(&leased([Unresponsive, Unresponsive, Unresponsive]), rotation).len(), 2);
         }
     }
 
     #[test]
-    fn a_suspect_is_asked_only_when_there_is_no_other() {
-        for turn in 0..6 {
-            assert!(!first_wave(&candidates(&[2], 2), turn).contains(&2));
-            assert_eq!(first_wave(&candidates(&[1, 2], 2), turn).len(), 2);
+    fn unresponsive_node_is_a_last_resort() {
+        for rotation in 0..6 {
+            assert!(!first_wave(&candidates(&[2], 2), rotation).contains(&2));
+            assert_eq!(first_wave(&candidates(&[1, 2], 2), rotation).len(), 2);
         }
     }
 
     #[test]
-    fn numbers_keep_their_positions_whatever_their_shard() {
-        let catalog = placed();
+    fn grouping_preserves_request_positions() {
+        let catalog = eight_shard_catalog();
         for count in [0, 1, 2, 50] {
             let numbers: Vec<PhoneNumber> =
                 (0..count).map(|i| PhoneNumber::from_u64(12_010_000_000 + i * 10_000).expect("a number")).collect();
-            let by_shard = ByShard::of(&numbers, 8);
+            let groups = ShardGroups::new(&numbers, 8);
             let mut seen: Vec<usize> = Vec::new();
-            for read in by_shard.reads(&catalog) {
+            for read in groups.reads(&catalog) {
                 assert!(read.size() > 0);
                 for (number, position) in read.numbers_from(0) {
                     assert_eq!(numbers[position], number);
@@ -200,41 +211,41 @@ mod tests {
     }
 
     #[test]
-    fn no_call_asks_about_more_numbers_than_a_node_answers_and_none_is_left_out() {
-        let catalog = placed();
+    fn requests_respect_size_limit_and_cover_all_numbers() {
+        let catalog = eight_shard_catalog();
         let number = |i: u64| PhoneNumber::from_u64(12_010_000_000 + i).expect("a number");
-        // Three blocks: one or more shards have several thousand numbers, and one has too many for a call.
+        // With 3 blocks, one or more shards have thousands of numbers, and one has too many for a request.
         let numbers: Vec<PhoneNumber> = (0..30_000).chain(0..5_000).map(number).collect();
-        let by_shard = ByShard::of(&numbers, 8);
-        let reads = by_shard.reads(&catalog);
-        let (mut left, mut asked) = ((0..reads.len()).collect::<Vec<_>>(), 0);
-        while !left.is_empty() {
-            let rest = left.split_off(fitting(&reads, &left));
-            let count: usize = left.iter().map(|index| reads[*index].size()).sum();
+        let groups = ShardGroups::new(&numbers, 8);
+        let reads = groups.reads(&catalog);
+        let (mut remaining, mut sent) = ((0..reads.len()).collect::<Vec<_>>(), 0);
+        while !remaining.is_empty() {
+            let rest = remaining.split_off(reads_that_fit(&reads, &remaining));
+            let count: usize = remaining.iter().map(|index| reads[*index].size()).sum();
             assert!(count <= MAX_NUMBERS, "{count}");
-            (asked, left) = (asked + count, rest);
+            (sent, remaining) = (sent + count, rest);
         }
-        assert_eq!(asked, numbers.len());
+        assert_eq!(sent, numbers.len());
     }
 
     #[test]
-    fn a_replica_that_is_being_made_is_asked_after_those_of_the_shard_map() {
+    fn incoming_replica_comes_after_assigned_ones() {
         let number = PhoneNumber::from_u64(12_010_000_000).expect("a number");
-        let mut catalog = placed();
-        let left = (0..8).map(|shard| Move { shard: ShardId(shard), to: 4, from: 3 }).collect();
-        let purpose = Purpose { why: String::new(), throttle: 0, made_ms: 0 };
+        let mut catalog = eight_shard_catalog();
+        let remaining = (0..8).map(|shard| Move { shard: ShardId(shard), to: 4, from: 3 }).collect();
+        let purpose = PlanInfo { reason: String::new(), throttle: 0, made_ms: 0 };
         let id = RequestId(1);
-        catalog.moves.plan = Some(Plan { id, purpose, since: 1, left, done: 0, dropped: 0, cancelled: false });
-        let by_shard = ByShard::of(&[number], 8);
-        let hosts = by_shard.reads(&catalog)[0].hosts();
-        assert_eq!((hosts.placed, hosts.iter().collect()), (&[1, 2, 3][..], vec![1, 2, 3, 4]));
+        catalog.moves.plan = Some(Plan { id, purpose, since: 1, remaining, done: 0, dropped: 0, cancelled: false });
+        let groups = ShardGroups::new(&[number], 8);
+        let hosts = groups.reads(&catalog)[0].hosts();
+        assert_eq!((hosts.assigned, hosts.iter().collect()), (&[1, 2, 3][..], vec![1, 2, 3, 4]));
     }
 
     #[test]
-    fn without_a_shard_map_there_is_nobody_to_ask() {
+    fn empty_shard_map_yields_no_reads() {
         let number = PhoneNumber::from_u64(12_010_000_000).expect("a number");
         for numbers in [&[number][..], &[number; 3]] {
-            assert!(ByShard::of(numbers, 0).reads(&Catalog::default()).is_empty());
+            assert!(ShardGroups::new(numbers, 0).reads(&Catalog::default()).is_empty());
         }
     }
 }

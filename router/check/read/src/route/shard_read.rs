@@ -1,7 +1,8 @@
-//! Answers of one shard's replicas, and what they come to by the read rule. Pure.
+//! Collects the responses of one shard's replicas, and combines them by the read rule. No I/O.
 //!
-//! Live entries are those that the counted answer shows. Blocks of a version never change, so what
-//! bulk registries list may come from any answer whose replica has the view's versions.
+//! The *authoritative* response is that of a leader that holds its lease, or the one with the newest log among a
+//! majority. Opt-outs come from that response. List versions are immutable, so list membership may come from any
+//! replica that has the view's versions.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,63 +12,64 @@ use dnc_core::codec;
 use dnc_core::exemption::Exemption;
 use dnc_core::ids::{NodeId, Position, RegistryId, ShardId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::read_rule::{Settlement, Standing, settle};
-use dnc_core::verdict::{Findings, LiveFinding};
+use dnc_core::read_rule::{ReadDecision, ReplicaReadStatus, decide_read};
+use dnc_core::verdict::{Findings, OptOutFinding};
 use dnc_planted::Bug;
 use dnc_proto::internal as wire;
 
-use super::listed::{Held, ListedSlice};
+use super::node_response::{ListedSlice, RegistryBitmap};
 
-/// The numbers of one shard, and the answers to them so far.
+/// The numbers of a check that belong to one shard, and the responses so far.
 pub struct ShardRead<'a> {
     shard: ShardId,
-    /// Of the shard's group: what a replica of another one says does not count.
+    /// The generation of the shard's Raft group. Responses from any other generation are rejected.
     generation: u64,
     hosts: Hosts<'a>,
-    /// Positions in the request.
+    /// Each number's position in the request.
     positions: &'a [u32],
     numbers: &'a [PhoneNumber],
-    /// What lists hold, from a leader under its lease that had nothing else to say: it suffices, whatever others say.
+    /// The list bitmaps of a *plain* response: one from a lease-holding leader that found no opt-outs or exemptions. It
+    /// is sufficient regardless of other responses.
     plain: Option<ListedSlice>,
-    /// Where each replica stands that has answered otherwise, ordered by node; and in the same order what it said.
-    standings: Vec<Standing>,
-    answers: Vec<Answer>,
-    /// What the standings come to.
-    settlement: Settlement,
+    /// The Raft status of each replica that sent a full response, sorted by node. `responses` has the same order.
+    statuses: Vec<ReplicaReadStatus>,
+    responses: Vec<ReplicaResponse>,
+    /// The result of the read rule for `statuses`.
+    quorum: ReadDecision,
 }
 
-/// Who may be asked about a shard.
+/// The nodes that can be queried for a shard.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Hosts<'a> {
-    /// Those of the shard map.
-    pub placed: &'a [NodeId],
-    /// One on which a replica is being made: the group may have it among its voters already.
+    /// The replicas in the shard map.
+    pub assigned: &'a [NodeId],
+    /// The target of a replica move, which may already be a voter of the Raft group.
     pub incoming: Option<NodeId>,
 }
 
-/// What was found for the numbers of one shard.
-pub struct Found<'a> {
-    /// What the lists of the view hold.
+/// The lookup results for the numbers of one shard.
+pub struct ShardFindings<'a> {
+    /// Membership in the view's lists.
     listed: &'a ListedSlice,
-    /// Live entries and exemptions of the numbers that have any, by their place in the shard read.
-    pub own: BTreeMap<usize, Findings>,
+    /// The opt-outs and exemptions of the numbers that have any, by index in the shard read.
+    pub per_number: BTreeMap<usize, Findings>,
 }
 
-/// What one replica said.
-struct Answer {
-    /// None if the replica does not have the view's versions.
+/// The decoded data of one replica's response.
+struct ReplicaResponse {
+    /// `None` if the replica does not have the view's list versions.
     listed: Option<ListedSlice>,
-    live: Vec<(usize, LiveFinding)>,
+    opt_outs: Vec<(usize, OptOutFinding)>,
     exemptions: Vec<(usize, Exemption)>,
 }
 
-/// An answer that is none.
+/// Why a replica's response cannot be used.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadAnswer {
-    /// The replica says so itself.
+pub enum ReplicaError {
+    /// The replica cannot serve this read.
     #[error("the replica returned no result: {0}")]
-    None(&'static str),
-    /// The message does not say what it must.
+    NoResult(&'static str),
+    /// The response violates the protocol.
     #[error("malformed response: {0}")]
     Malformed(&'static str),
 }
@@ -75,7 +77,7 @@ pub enum BadAnswer {
 // === impl ShardRead ===
 
 impl<'a> ShardRead<'a> {
-    /// Nothing asked yet. Each number comes with its position in the request.
+    /// Creates a read without responses. `positions` has each number's position in the request.
     pub fn new(
         shard: ShardId,
         generation: u64,
@@ -83,266 +85,279 @@ impl<'a> ShardRead<'a> {
         numbers: &'a [PhoneNumber],
         positions: &'a [u32],
     ) -> ShardRead<'a> {
-        let (standings, answers, settlement) = (Vec::new(), Vec::new(), Settlement::Waiting);
-        ShardRead { shard, generation, hosts, positions, numbers, plain: None, standings, answers, settlement }
+        let (statuses, responses, quorum) = (Vec::new(), Vec::new(), ReadDecision::NeedMore);
+        ShardRead { shard, generation, hosts, positions, numbers, plain: None, statuses, responses, quorum }
     }
 
-    /// The shard.
+    /// The shard that is read.
     pub fn shard(&self) -> ShardId {
         self.shard
     }
 
-    /// Who may be asked.
+    /// The nodes that can be queried.
     pub fn hosts(&self) -> Hosts<'a> {
         self.hosts
     }
 
-    /// The numbers from this one on, each with its position in the request.
+    /// The numbers from index `first` on, each with its position in the request.
     pub fn numbers_from(&self, first: usize) -> impl ExactSizeIterator<Item = (PhoneNumber, usize)> + use<'a> {
         let (numbers, positions) = (&self.numbers[first..], &self.positions[first..]);
         numbers.iter().zip(positions).map(|(number, position)| (*number, *position as usize))
     }
 
-    /// How many numbers it has.
+    /// The count of numbers in this read.
     pub fn size(&self) -> usize {
         self.numbers.len()
     }
 
-    /// Adds what it asks to a question.
-    pub fn ask(&self, request: &mut wire::NodeCheckRequest) {
-        request.ask(self.shard.0, self.generation, self.numbers.iter().map(|number| number.to_u64()));
+    /// Adds this read's shard and numbers to a node request.
+    pub fn add_to_request(&self, request: &mut wire::NodeCheckRequest) {
+        request.push_shard(self.shard.0, self.generation, self.numbers.iter().map(|number| number.to_u64()));
     }
 
-    /// Takes in that a leader under its lease has the view's versions, and nothing to say but what they list.
+    /// Records a plain response: a lease-holding leader has the view's list versions, and found no opt-outs or
+    /// exemptions.
     pub fn add_plain(&mut self, listed: ListedSlice) {
         self.plain = Some(listed);
     }
 
-    /// Takes a node's answer in, and what its lists hold; a later one of the same node replaces it.
-    pub fn add(&mut self, node: NodeId, answer: wire::ShardAnswer, listed: ListedSlice) -> Result<(), BadAnswer> {
-        let (standing, answer) = read(node, self.shard, self.generation, self.numbers.len(), answer, listed)?;
-        match self.standings.binary_search_by_key(&node, |standing| standing.node) {
-            Ok(at) => (self.standings[at], self.answers[at]) = (standing, answer),
-            Err(at) => {
-                self.standings.insert(at, standing);
-                self.answers.insert(at, answer);
+    /// Records a node's response and list bitmaps, replacing any earlier response from that node.
+    pub fn add(&mut self, node: NodeId, response: wire::ShardAnswer, listed: ListedSlice) -> Result<(), ReplicaError> {
+        let (status, response) =
+            parse_response(node, self.shard, self.generation, self.numbers.len(), response, listed)?;
+        match self.statuses.binary_search_by_key(&node, |status| status.node) {
+            Ok(index) => (self.statuses[index], self.responses[index]) = (status, response),
+            Err(index) => {
+                self.statuses.insert(index, status);
+                self.responses.insert(index, response);
             }
         }
-        self.settlement = settle(&miscounted(&self.standings));
+        self.quorum = decide_read(&with_planted_bugs(&self.statuses));
         Ok(())
     }
 
-    /// Whether a node has answered.
-    pub fn has_answer_of(&self, node: NodeId) -> bool {
-        self.standings.binary_search_by_key(&node, |standing| standing.node).is_ok()
+    /// Whether a full response from `node` was recorded.
+    pub fn has_response_from(&self, node: NodeId) -> bool {
+        self.statuses.binary_search_by_key(&node, |status| status.node).is_ok()
     }
 
-    /// Whether the answers suffice.
-    pub fn is_done(&self, bulk: bool) -> bool {
-        let is_settled = || self.counted().is_some() && !self.is_behind_on_exemptions();
-        self.plain.is_some() || is_settled() && (!bulk || self.listed().is_some())
+    /// Whether the responses are sufficient. With `needs_lists`, one of them must have the view's list versions.
+    pub fn is_done(&self, needs_lists: bool) -> bool {
+        let is_settled = || self.authoritative().is_some() && !self.is_behind_on_exemptions();
+        self.plain.is_some() || is_settled() && (!needs_lists || self.listed().is_some())
     }
 
-    /// Whether the answers can suffice though these hosts cannot be reached, each a bit by its place. Who votes the
-    /// answers say, and the shard map as long as there is none.
-    pub fn can_do_without(&self, unreachable: u8) -> bool {
-        let is_there = |node: &&NodeId| self.hosts.bit(**node) & unreachable == 0;
-        let named = self.standings.iter().max_by_key(|standing| standing.membership_at);
-        match named.map(|standing| &standing.membership).filter(|membership| !membership.is_empty()) {
-            Some(membership) => membership.iter().all(|all| all.iter().filter(is_there).count() * 2 > all.len()),
-            None => self.hosts.placed.iter().filter(is_there).count() * 2 > self.hosts.placed.len(),
+    /// Whether a majority remains without the hosts in the `unreachable` mask. The voters come from the newest
+    /// membership in the responses, or from the shard map until there is one.
+    pub fn has_quorum_without(&self, unreachable: u8) -> bool {
+        let is_reachable = |node: &&NodeId| self.hosts.bit(**node) & unreachable == 0;
+        let newest = self.statuses.iter().max_by_key(|status| status.membership_at);
+        match newest.map(|status| &status.membership).filter(|membership| !membership.is_empty()) {
+            Some(membership) => {
+                membership.iter().all(|voters| voters.iter().filter(is_reachable).count() * 2 > voters.len())
+            }
+            None => self.hosts.assigned.iter().filter(is_reachable).count() * 2 > self.hosts.assigned.len(),
         }
     }
 
-    /// The catalog revision that a judgement must at least know, once the answers are settled. A plain answer knows of none
-    /// that is newer than the one by which it was asked.
+    /// The minimum catalog revision for evaluating this read, once the read rule is satisfied. A plain response never
+    /// requires a newer revision than the request's.
     pub fn barrier(&self) -> Option<u64> {
-        match self.settlement {
-            Settlement::Settled { barrier, .. } => Some(barrier),
-            Settlement::Waiting => None,
+        match self.quorum {
+            ReadDecision::Sufficient { barrier, .. } => Some(barrier),
+            ReadDecision::NeedMore => None,
         }
     }
 
-    /// What was found, if the answers suffice.
-    pub fn found(&self) -> Option<Found<'_>> {
+    /// Returns the combined results, or `None` if the responses are not sufficient.
+    pub fn findings(&self) -> Option<ShardFindings<'_>> {
         if let Some(listed) = &self.plain {
-            return Some(Found { listed, own: BTreeMap::new() });
+            return Some(ShardFindings { listed, per_number: BTreeMap::new() });
         }
-        let counted = self.counted()?;
+        let authoritative = self.authoritative()?;
         let listed = self.listed()?;
-        let mut own: BTreeMap<usize, Findings> = BTreeMap::new();
-        for (at, finding) in &counted.live {
-            own.entry(*at).or_default().live.push(finding.clone());
+        let mut per_number: BTreeMap<usize, Findings> = BTreeMap::new();
+        for (index, finding) in &authoritative.opt_outs {
+            per_number.entry(*index).or_default().opt_outs.push(finding.clone());
         }
-        if dnc_planted::is(Bug::AnyExemptionLifts) {
-            let shown = self.answers.iter().flat_map(|answer| &answer.exemptions);
-            shown.for_each(|(at, exemption)| own.entry(*at).or_default().exemptions.push(exemption.clone()));
+        if dnc_planted::is(Bug::AnyExemptionOverrides) {
+            let reported = self.responses.iter().flat_map(|response| &response.exemptions);
+            reported.for_each(|(index, exemption)| {
+                per_number.entry(*index).or_default().exemptions.push(exemption.clone())
+            });
         }
-        // An exemption lets a listed number be called: it counts only if nobody who answered knows of its end.
-        let knowing: Vec<&Answer> = self.answers_applied(|applied, counted| applied >= counted).collect();
-        for (at, exemption) in &counted.exemptions {
-            if knowing.iter().all(|answer| answer.exempts(*at, exemption)) {
-                own.entry(*at).or_default().exemptions.push(exemption.clone());
+        // An exemption allows a call to a listed number, so it counts only if no responding replica knows that it was
+        // revoked.
+        let up_to_date: Vec<&ReplicaResponse> =
+            self.responses_by_applied(|applied, authoritative| applied >= authoritative).collect();
+        for (index, exemption) in &authoritative.exemptions {
+            if up_to_date.iter().all(|response| response.has_exemption(*index, exemption)) {
+                per_number.entry(*index).or_default().exemptions.push(exemption.clone());
             }
         }
-        Some(Found { listed, own })
+        Some(ShardFindings { listed, per_number })
     }
 
-    fn counted(&self) -> Option<&Answer> {
-        match self.settlement {
-            Settlement::Settled { newest, .. } => self.answers.get(newest),
-            Settlement::Waiting => None,
+    fn authoritative(&self) -> Option<&ReplicaResponse> {
+        match self.quorum {
+            ReadDecision::Sufficient { newest, .. } => self.responses.get(newest),
+            ReadDecision::NeedMore => None,
         }
     }
 
-    /// The answers whose replicas have applied so much of the log, measured by the one that counts. That an exemption
-    /// is missing says nothing where less is applied: a replica that is being filled does not know yet that it was
-    /// granted.
-    fn answers_applied(&self, fits: fn(Option<Position>, Option<Position>) -> bool) -> impl Iterator<Item = &Answer> {
-        let counted = match self.settlement {
-            Settlement::Settled { newest, .. } => self.standings.get(newest),
-            Settlement::Waiting => None,
+    /// The responses for which `compare(applied, authoritative_applied)` is true. A missing exemption means nothing on
+    /// a replica that has applied less of the log: while it catches up, it may not have seen the grant.
+    fn responses_by_applied(
+        &self,
+        compare: fn(Option<Position>, Option<Position>) -> bool,
+    ) -> impl Iterator<Item = &ReplicaResponse> {
+        let authoritative = match self.quorum {
+            ReadDecision::Sufficient { newest, .. } => self.statuses.get(newest),
+            ReadDecision::NeedMore => None,
         };
-        let answers = self.standings.iter().zip(&self.answers);
-        answers
-            .filter(move |(one, _)| counted.is_some_and(|all| fits(one.applied, all.applied)))
-            .map(|(_, answer)| answer)
+        let responses = self.statuses.iter().zip(&self.responses);
+        responses
+            .filter(move |(status, _)| {
+                authoritative.is_some_and(|reference| compare(status.applied, reference.applied))
+            })
+            .map(|(_, response)| response)
     }
 
-    /// Whether the answer that counts lacks an exemption that a replica shows which has applied more: its end may be in
-    /// the log, or its beginning is not applied yet. Whoever is asked again soon knows.
+    /// Whether the authoritative response lacks an exemption that a replica with a higher applied position has. Either
+    /// the revocation is in the log or the grant is not applied yet. A retry soon shows which.
     fn is_behind_on_exemptions(&self) -> bool {
-        let Some(counted) = self.counted() else { return false };
-        self.answers_applied(|applied, counted| applied > counted)
-            .any(|answer| answer.exemptions.iter().any(|(at, exemption)| !counted.exempts(*at, exemption)))
+        let Some(authoritative) = self.authoritative() else { return false };
+        self.responses_by_applied(|applied, authoritative| applied > authoritative).any(|response| {
+            response.exemptions.iter().any(|(index, exemption)| !authoritative.has_exemption(*index, exemption))
+        })
     }
 
     fn listed(&self) -> Option<&ListedSlice> {
-        self.answers.iter().find_map(|answer| answer.listed.as_ref())
+        self.responses.iter().find_map(|response| response.listed.as_ref())
     }
 }
 
-/// The standings, unless a bug is planted in how answers are counted.
-fn miscounted(standings: &[Standing]) -> Cow<'_, [Standing]> {
-    let mut standings = Cow::Borrowed(standings);
+/// Returns the statuses unchanged, unless a chaos build has planted a bug in the read rule.
+fn with_planted_bugs(statuses: &[ReplicaReadStatus]) -> Cow<'_, [ReplicaReadStatus]> {
+    let mut statuses = Cow::Borrowed(statuses);
     if dnc_planted::is(Bug::AnswerFromOne) {
-        standings.to_mut().iter_mut().for_each(|a| a.membership = Arc::new(vec![BTreeSet::from([a.node])]));
+        statuses.to_mut().iter_mut().for_each(|a| a.membership = Arc::new(vec![BTreeSet::from([a.node])]));
     }
     if dnc_planted::is(Bug::OldestLogCounts) {
         let reversed = |at: Position| Position { term: u64::MAX - at.term, index: u64::MAX - at.index };
-        standings.to_mut().iter_mut().for_each(|a| a.last = a.last.map(reversed));
+        statuses.to_mut().iter_mut().for_each(|a| a.last = a.last.map(reversed));
     }
     if dnc_planted::is(Bug::StaleMembership)
-        && let Some(oldest) = standings.iter().filter(|a| a.membership_at.is_some()).min_by_key(|a| a.membership_at)
+        && let Some(oldest) = statuses.iter().filter(|a| a.membership_at.is_some()).min_by_key(|a| a.membership_at)
     {
         let oldest = oldest.membership.clone();
-        standings.to_mut().iter_mut().for_each(|a| a.membership = oldest.clone());
+        statuses.to_mut().iter_mut().for_each(|a| a.membership = oldest.clone());
     }
-    standings
+    statuses
 }
 
 // === impl Hosts ===
 
 impl Hosts<'_> {
-    /// All of them, those of the shard map first.
+    /// All hosts, starting with those in the shard map.
     pub fn iter(&self) -> impl Iterator<Item = NodeId> + '_ {
-        self.placed.iter().copied().chain(self.incoming)
+        self.assigned.iter().copied().chain(self.incoming)
     }
 
-    /// The bit of a host in a set of them: by its place. There are eight at most, seven replicas and one that is being made.
+    /// The host's bit in a host mask. There are at most 8 hosts: 7 replicas and 1 incoming.
     pub fn bit(&self, node: NodeId) -> u8 {
-        self.iter().position(|host| host == node).and_then(|place| 1u8.checked_shl(place as u32)).unwrap_or(0)
+        self.iter().position(|host| host == node).and_then(|index| 1u8.checked_shl(index as u32)).unwrap_or(0)
     }
 
-    /// The hosts of such a set.
-    pub fn of(&self, set: u8) -> impl Iterator<Item = NodeId> + '_ {
-        self.iter().zip(0..u8::BITS).filter(move |(_, place)| set >> place & 1 == 1).map(|(node, _)| node)
-    }
-}
-
-// === impl Found ===
-
-impl Found<'_> {
-    /// The registries that list anything, each with the numbers that it lists.
-    pub fn lists(&self) -> impl Iterator<Item = (RegistryId, Held<'_>)> {
-        self.listed.held()
-    }
-
-    /// The registries that list a number, by its place in the shard read.
-    pub fn lists_of(&self, at: usize) -> Vec<RegistryId> {
-        self.lists().filter(|(_, held)| held.get(at)).map(|(registry, _)| registry).collect()
+    /// The hosts whose bits are set in `mask`.
+    pub fn in_mask(&self, mask: u8) -> impl Iterator<Item = NodeId> + '_ {
+        self.iter().zip(0..u8::BITS).filter(move |(_, index)| mask >> index & 1 == 1).map(|(node, _)| node)
     }
 }
 
-// === impl Answer ===
+// === impl ShardFindings ===
 
-impl Answer {
-    fn exempts(&self, at: usize, exemption: &Exemption) -> bool {
-        self.exemptions.iter().any(|(known_at, known)| *known_at == at && known.id == exemption.id)
+impl ShardFindings<'_> {
+    /// The registries that list any requested number, each with its bitmap.
+    pub fn lists(&self) -> impl Iterator<Item = (RegistryId, RegistryBitmap<'_>)> {
+        self.listed.bitmaps()
+    }
+
+    /// The registries that list the number at this index of the shard read.
+    pub fn registries_listing(&self, index: usize) -> Vec<RegistryId> {
+        self.lists().filter(|(_, bitmap)| bitmap.get(index)).map(|(registry, _)| registry).collect()
     }
 }
 
-/// Reads a replica's answer. Whatever is not as it must be is no answer.
-fn read(
+// === impl ReplicaResponse ===
+
+impl ReplicaResponse {
+    fn has_exemption(&self, index: usize, exemption: &Exemption) -> bool {
+        self.exemptions.iter().any(|(hit_index, hit)| *hit_index == index && hit.id == exemption.id)
+    }
+}
+
+/// Validates and decodes a replica's response. Any defect rejects the whole response.
+fn parse_response(
     node: NodeId,
     shard: ShardId,
     generation: u64,
-    numbers: usize,
-    answer: wire::ShardAnswer,
+    count: usize,
+    response: wire::ShardAnswer,
     listed: ListedSlice,
-) -> Result<(Standing, Answer), BadAnswer> {
-    match answer.no_answer() {
+) -> Result<(ReplicaReadStatus, ReplicaResponse), ReplicaError> {
+    match response.no_answer() {
         wire::NoAnswer::Unspecified => {}
-        wire::NoAnswer::NotHere => return Err(BadAnswer::None("the shard is not on this node")),
-        wire::NoAnswer::Starting => return Err(BadAnswer::None("it is starting")),
-        wire::NoAnswer::Damaged => return Err(BadAnswer::None("it cannot read its state")),
-        wire::NoAnswer::TooMuch => return Err(BadAnswer::None("the results are too large for one response")),
+        wire::NoAnswer::NotHere => return Err(ReplicaError::NoResult("the shard is not on this node")),
+        wire::NoAnswer::Starting => return Err(ReplicaError::NoResult("it is starting")),
+        wire::NoAnswer::Damaged => return Err(ReplicaError::NoResult("it cannot read its state")),
+        wire::NoAnswer::TooMuch => return Err(ReplicaError::NoResult("the results are too large for one response")),
     }
-    if answer.shard != shard.0 {
-        return Err(BadAnswer::Malformed("it is for another shard"));
+    if response.shard != shard.0 {
+        return Err(ReplicaError::Malformed("it is for another shard"));
     }
-    let standing = answer.standing.ok_or(BadAnswer::Malformed("the replica status is missing"))?;
-    if standing.generation != generation {
-        return Err(BadAnswer::None("it belongs to another generation of the shard's Raft group"));
+    let status = response.standing.ok_or(ReplicaError::Malformed("the replica status is missing"))?;
+    if status.generation != generation {
+        return Err(ReplicaError::NoResult("it belongs to another generation of the shard's Raft group"));
     }
     let position = |at: u32| {
         usize::try_from(at)
             .ok()
-            .filter(|at| *at < numbers)
-            .ok_or(BadAnswer::Malformed("a hit's position is out of range"))
+            .filter(|at| *at < count)
+            .ok_or(ReplicaError::Malformed("a hit's position is out of range"))
     };
-    let listed = answer.has_view.then_some(listed);
-    let live = answer
+    let listed = response.has_view.then_some(listed);
+    let opt_outs = response
         .live_hits
         .iter()
         .map(|hit| {
             let finding =
-                codec::decode(&hit.finding).map_err(|_| BadAnswer::Malformed("an entry cannot be decoded"))?;
+                codec::decode(&hit.finding).map_err(|_| ReplicaError::Malformed("an entry cannot be decoded"))?;
             Ok((position(hit.at)?, finding))
         })
-        .collect::<Result<Vec<_>, BadAnswer>>()?;
-    let exemptions = answer
+        .collect::<Result<Vec<_>, ReplicaError>>()?;
+    let exemptions = response
         .exempt_hits
         .iter()
         .map(|hit| {
             let exemption =
-                codec::decode(&hit.exemption).map_err(|_| BadAnswer::Malformed("an exemption cannot be decoded"))?;
+                codec::decode(&hit.exemption).map_err(|_| ReplicaError::Malformed("an exemption cannot be decoded"))?;
             Ok((position(hit.at)?, exemption))
         })
-        .collect::<Result<Vec<_>, BadAnswer>>()?;
+        .collect::<Result<Vec<_>, ReplicaError>>()?;
     let at = |p: wire::LogPosition| Position { term: p.term, index: p.index };
     let membership: Vec<BTreeSet<NodeId>> =
-        standing.membership.into_iter().map(|voters| voters.nodes.into_iter().collect()).collect();
-    let standing = Standing {
+        status.membership.into_iter().map(|voters| voters.nodes.into_iter().collect()).collect();
+    let status = ReplicaReadStatus {
         node,
-        last: standing.last.map(at),
-        applied: standing.applied.map(at),
+        last: status.last.map(at),
+        applied: status.applied.map(at),
         membership: Arc::new(membership),
-        membership_at: standing.membership_at.map(at),
-        barrier: standing.barrier,
-        leased: standing.leased,
+        membership_at: status.membership_at.map(at),
+        barrier: status.barrier,
+        leased: status.leased,
     };
-    Ok((standing, Answer { listed, live, exemptions }))
+    Ok((status, ReplicaResponse { listed, opt_outs, exemptions }))
 }
 
 #[cfg(test)]

@@ -1,46 +1,47 @@
-//! How a node is asked what checks ask: on check channels, or by calls like all others where there is no connection to open.
+//! Sends checks to a node over check channels (dedicated connections), or as ordinary gRPC calls if the node's channel
+//! has no network address.
 
 use std::time::Duration;
 
 use dnc_core::ids::NodeId;
 use dnc_meta_client::check_channel::CheckChannel;
-use dnc_meta_client::nodes::{NodeChannel, addressed, client};
+use dnc_meta_client::nodes::{NodeChannel, client, request_for_cluster};
 use dnc_proto::internal as wire;
 use tonic::Status;
 
-/// The way to ask one node. Clones share it.
+/// The transport for checks to one node. Clones share it.
 #[derive(Clone)]
 pub enum CheckTransport {
-    /// By check channels.
+    /// Dedicated connections that carry only checks.
     CheckChannel(CheckChannel),
-    /// By calls on a line that stands in for a connection, to this node of this cluster.
-    Calls(NodeChannel, u128, NodeId),
+    /// gRPC calls on a simulated connection, with the IDs of the target cluster and node.
+    Grpc(NodeChannel, u128, NodeId),
 }
 
 // === impl CheckTransport ===
 
 impl CheckTransport {
-    /// Asks a node of this cluster at the other end of a line.
-    pub fn new(line: &NodeChannel, cluster: u128, node: NodeId) -> CheckTransport {
-        match line.address() {
+    /// Selects the transport for the node at the other end of `channel`.
+    pub fn new(channel: &NodeChannel, cluster: u128, node: NodeId) -> CheckTransport {
+        match channel.address() {
             Some((address, tls)) => {
                 CheckTransport::CheckChannel(CheckChannel::new(address, cluster, node, tls.clone()))
             }
-            None => CheckTransport::Calls(line.clone(), cluster, node),
+            None => CheckTransport::Grpc(channel.clone(), cluster, node),
         }
     }
 
-    /// Asks. Whoever asks limits the time.
+    /// Sends a check. The caller must enforce `timeout`.
     pub async fn check(
         &self,
-        question: wire::NodeCheckRequest,
-        limit: Duration,
+        message: wire::NodeCheckRequest,
+        timeout: Duration,
     ) -> Result<wire::NodeCheckResponse, Status> {
         match self {
-            CheckTransport::CheckChannel(channel) => channel.check(question).await,
-            CheckTransport::Calls(line, cluster, node) => {
-                let request = addressed(Some(*cluster), *node, question, limit);
-                client(line.clone()).check(request).await.map(tonic::Response::into_inner)
+            CheckTransport::CheckChannel(channel) => channel.check(message).await,
+            CheckTransport::Grpc(channel, cluster, node) => {
+                let request = request_for_cluster(Some(*cluster), *node, message, timeout);
+                client(channel.clone()).check(request).await.map(tonic::Response::into_inner)
             }
         }
     }

@@ -1,16 +1,15 @@
-//! The code in which texts of headers can be written (RFC 7541, appendix B).
+//! The Huffman code for HPACK strings (RFC 7541, appendix B).
 //!
-//! It is a canonical code: how long each symbol's code is says all. Codes of one length follow each other in the order of their
-//! symbols, and the first of a length follows the last that is shorter.
+//! The code is canonical, so the code lengths define it completely. Codes of one length are consecutive, in symbol
+//! order, and the first code of a length follows the last shorter one.
 
-use super::Damaged;
+use super::HpackError;
 
-/// Bits of the longest code.
-const LONGEST: usize = 30;
-/// Bits of the shortest one.
-const SHORTEST: usize = 5;
+const MAX_CODE_BITS: usize = 30;
+const MIN_CODE_BITS: usize = 5;
 
-/// Bits of the code of each byte, and last of what ends a text, which may not occur.
+/// The code length in bits of each byte value. The last entry is for EOS (end of string), which must not appear in a
+/// string.
 const LENGTHS: [u8; 257] = [
     13, 23, 28, 28, 28, 28, 28, 28, 28, 24, 30, 28, 28, 30, 28, 28, 28, 28, 28, 28, 28, 28, 30, 28, 28, 28, 28, 28, 28,
     28, 28, 28, 6, 10, 10, 12, 13, 6, 8, 11, 10, 10, 8, 11, 8, 6, 6, 6, 5, 5, 5, 6, 6, 6, 6, 6, 6, 6, 7, 8, 15, 6, 12,
@@ -23,38 +22,39 @@ const LENGTHS: [u8; 257] = [
     27, 27, 27, 27, 27, 26, 30,
 ];
 
-/// The codes by their length.
+/// The decoding table, grouped by code length.
 struct Codes {
     /// All symbols in the order of their codes.
     symbols: [u16; LENGTHS.len()],
-    by_length: [OfLength; LONGEST + 1],
+    by_length: [CodeRange; MAX_CODE_BITS + 1],
 }
 
-/// The codes of one length.
+/// The consecutive codes of one length.
 #[derive(Clone, Copy)]
-struct OfLength {
-    /// The first of them.
+struct CodeRange {
+    /// The lowest code.
     first: u32,
-    /// How many there are.
     count: u32,
-    /// Where their symbols begin.
-    from: usize,
+    /// The index of the first code's symbol in `symbols`.
+    start: usize,
 }
 
-const CODES: Codes = codes();
+const CODES: Codes = build_codes();
 
-const fn codes() -> Codes {
-    let mut codes =
-        Codes { symbols: [0; LENGTHS.len()], by_length: [OfLength { first: 0, count: 0, from: 0 }; LONGEST + 1] };
-    let (mut length, mut next, mut place) = (SHORTEST, 0, 0);
-    while length <= LONGEST {
-        codes.by_length[length] = OfLength { first: next, count: 0, from: place };
+const fn build_codes() -> Codes {
+    let mut codes = Codes {
+        symbols: [0; LENGTHS.len()],
+        by_length: [CodeRange { first: 0, count: 0, start: 0 }; MAX_CODE_BITS + 1],
+    };
+    let (mut length, mut next, mut index) = (MIN_CODE_BITS, 0, 0);
+    while length <= MAX_CODE_BITS {
+        codes.by_length[length] = CodeRange { first: next, count: 0, start: index };
         let mut symbol = 0;
         while symbol < LENGTHS.len() {
             if LENGTHS[symbol] as usize == length {
-                codes.symbols[place] = symbol as u16;
+                codes.symbols[index] = symbol as u16;
                 codes.by_length[length].count += 1;
-                place += 1;
+                index += 1;
                 next += 1;
             }
             symbol += 1;
@@ -65,32 +65,32 @@ const fn codes() -> Codes {
     codes
 }
 
-/// Adds the text that these bytes are the code of.
-pub fn decode(coded: &[u8], text: &mut Vec<u8>) -> Result<(), Damaged> {
-    // The lowest `left` bits of `bits` are not read yet.
-    let (mut bits, mut left) = (0_u64, 0);
-    for byte in coded {
+/// Decodes `encoded` and appends the result to `text`.
+pub fn decode(encoded: &[u8], text: &mut Vec<u8>) -> Result<(), HpackError> {
+    // The lowest `remaining` bits of `bits` are not decoded yet.
+    let (mut bits, mut remaining) = (0_u64, 0);
+    for byte in encoded {
         bits = bits << 8 | u64::from(*byte);
-        left += 8;
-        while let Some((symbol, length)) = symbol(bits, left) {
-            text.push(u8::try_from(symbol).map_err(|_| Damaged)?);
-            left -= length;
+        remaining += 8;
+        while let Some((symbol, length)) = decode_symbol(bits, remaining) {
+            text.push(u8::try_from(symbol).map_err(|_| HpackError)?);
+            remaining -= length;
         }
     }
-    // What is left fills the last byte, with the beginning of the end's code: bits that are set.
-    let filling = (1 << left) - 1;
-    if left < 8 && bits & filling == filling { Ok(()) } else { Err(Damaged) }
+    // The remaining bits pad the last byte, and must be a prefix of EOS: all ones.
+    let padding = (1 << remaining) - 1;
+    if remaining < 8 && bits & padding == padding { Ok(()) } else { Err(HpackError) }
 }
 
-/// The first symbol of the lowest `left` bits, and how many of them it takes.
+/// Decodes the first symbol in the lowest `remaining` bits. Returns it with its code length.
 #[inline]
-fn symbol(bits: u64, left: usize) -> Option<(u16, usize)> {
-    (SHORTEST..=left.min(LONGEST)).find_map(|length| {
-        let code = (bits >> (left - length)) as u32 & ((1 << length) - 1);
-        let of = CODES.by_length[length];
-        // No shorter code fitted, so this one is not below the first.
-        let at = code.wrapping_sub(of.first);
-        (at < of.count).then(|| (CODES.symbols[of.from + at as usize], length))
+fn decode_symbol(bits: u64, remaining: usize) -> Option<(u16, usize)> {
+    (MIN_CODE_BITS..=remaining.min(MAX_CODE_BITS)).find_map(|length| {
+        let code = (bits >> (remaining - length)) as u32 & ((1 << length) - 1);
+        let range = CODES.by_length[length];
+        // No shorter code matched, so `code` is not below the first one of this length.
+        let offset = code.wrapping_sub(range.first);
+        (offset < range.count).then(|| (CODES.symbols[range.start + offset as usize], length))
     })
 }
 
@@ -100,15 +100,14 @@ mod tests {
 
     use super::*;
 
-    /// A text in the code.
     fn encode(text: &[u8]) -> Vec<u8> {
         let mut bits = String::new();
         for byte in text {
             let length = usize::from(LENGTHS[usize::from(*byte)]);
-            let of = CODES.by_length[length];
-            let symbols = &CODES.symbols[of.from..of.from + of.count as usize];
-            let at = symbols.iter().position(|symbol| *symbol == u16::from(*byte)).expect("it has a code");
-            bits += &format!("{:0length$b}", of.first as usize + at);
+            let range = CODES.by_length[length];
+            let symbols = &CODES.symbols[range.start..range.start + range.count as usize];
+            let offset = symbols.iter().position(|symbol| *symbol == u16::from(*byte)).expect("every byte has a code");
+            bits += &format!("{:0length$b}", range.first as usize + offset);
         }
         while !bits.len().is_multiple_of(8) {
             bits.push('1');
@@ -118,34 +117,34 @@ mod tests {
     }
 
     #[test]
-    fn the_code_is_complete_and_ends_with_the_end() {
-        // RFC 7541, appendix B: '0' is |00000, 'a' |00011, '\\' has nineteen bits, the end is thirty that are set.
+    fn code_is_complete_and_ends_with_eos() {
+        // RFC 7541, appendix B: '0' is |00000, 'a' is |00011, '\\' has 19 bits, and EOS is 30 ones.
         assert_eq!(CODES.by_length[5].first, 0);
         assert_eq!(CODES.symbols[..4], [48, 49, 50, 97]);
         assert_eq!(encode(b"\\"), [0xff, 0xfe, 0x1f]);
-        let last = CODES.by_length[LONGEST];
-        assert_eq!(last.first + last.count, 1 << LONGEST);
+        let last = CODES.by_length[MAX_CODE_BITS];
+        assert_eq!(last.first + last.count, 1 << MAX_CODE_BITS);
         assert_eq!(CODES.symbols[LENGTHS.len() - 1], 256);
     }
 
     #[test]
-    fn what_is_no_text_is_damaged() {
-        // The end itself; a byte more than is to be filled; and one that is filled with zeros.
-        for damaged in [&[0xff, 0xff, 0xff, 0xff][..], &[0xff], &[0x1f, 0xff], &[0x18]] {
-            assert_eq!(decode(damaged, &mut Vec::new()), Err(Damaged), "{damaged:?}");
+    fn rejects_eos_and_invalid_padding() {
+        // EOS itself, padding of a byte or more (twice), and padding with zeros.
+        for invalid in [&[0xff, 0xff, 0xff, 0xff][..], &[0xff], &[0x1f, 0xff], &[0x18]] {
+            assert_eq!(decode(invalid, &mut Vec::new()), Err(HpackError), "{invalid:?}");
         }
     }
 
     proptest! {
         #[test]
-        fn a_text_comes_back(text: Vec<u8>) {
-            let mut read = Vec::new();
-            prop_assert_eq!(decode(&encode(&text), &mut read), Ok(()));
-            prop_assert_eq!(read, text);
+        fn strings_round_trip(text: Vec<u8>) {
+            let mut decoded = Vec::new();
+            prop_assert_eq!(decode(&encode(&text), &mut decoded), Ok(()));
+            prop_assert_eq!(decoded, text);
         }
 
         #[test]
-        fn any_bytes_are_read_or_refused(bytes: Vec<u8>) {
+        fn arbitrary_input_does_not_panic(bytes: Vec<u8>) {
             let _ = decode(&bytes, &mut Vec::new());
         }
     }

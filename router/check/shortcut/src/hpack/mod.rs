@@ -1,6 +1,6 @@
-//! Headers as HTTP/2 compresses them (HPACK, RFC 7541).
+//! HTTP/2 header compression (HPACK, RFC 7541).
 //!
-//! Only reading takes a table of what was said before: whoever writes may write everything out, and nothing has to be remembered.
+//! Only the decoder needs a dynamic table. The encoder writes every field as a literal, so it has no state.
 
 mod huffman;
 mod table;
@@ -9,14 +9,14 @@ use std::mem;
 
 use self::table::Table;
 
-/// Headers that cannot be read. From here on nobody knows what an index stands for.
+/// A header block is invalid. The dynamic table is then out of sync, so no later block can be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Damaged;
+pub struct HpackError;
 
-/// Reads the headers of one connection, in the order in which they came.
+/// Decodes the header blocks of one connection, which must be passed in order.
 pub struct Decoder {
     table: Table,
-    /// A field that is written out, while it is read.
+    /// A reusable buffer for the literal field that is being decoded.
     text: Vec<u8>,
 }
 
@@ -29,57 +29,57 @@ impl Default for Decoder {
 }
 
 impl Decoder {
-    /// Shows each field of a header block, name and value.
-    pub fn decode(&mut self, block: &[u8], mut each: impl FnMut(&[u8], &[u8])) -> Result<(), Damaged> {
+    /// Calls `on_field` with the name and value of each field in a header block.
+    pub fn decode(&mut self, block: &[u8], mut on_field: impl FnMut(&[u8], &[u8])) -> Result<(), HpackError> {
         let mut rest = block;
         while let Some(first) = rest.first() {
             match first {
                 0b1000_0000.. => {
-                    let (name, value) = self.table.field(integer(&mut rest, 7)?)?;
-                    each(name, value);
+                    let (name, value) = self.table.field(read_integer(&mut rest, 7)?)?;
+                    on_field(name, value);
                 }
-                0b0100_0000.. => self.written_out(&mut rest, 6, |table, name, value| {
-                    each(name, value);
+                0b0100_0000.. => self.decode_literal(&mut rest, 6, |table, name, value| {
+                    on_field(name, value);
                     table.add(name, value);
                 })?,
-                0b0010_0000.. => self.table.limit(integer(&mut rest, 5)?)?,
-                _ => self.written_out(&mut rest, 4, |_, name, value| each(name, value))?,
+                0b0010_0000.. => self.table.set_limit(read_integer(&mut rest, 5)?)?,
+                _ => self.decode_literal(&mut rest, 4, |_, name, value| on_field(name, value))?,
             }
         }
         Ok(())
     }
 
-    /// Reads a field whose value, and maybe name, is written out.
-    fn written_out(
+    /// Decodes a field with a literal value, and a literal or indexed name.
+    fn decode_literal(
         &mut self,
         rest: &mut &[u8],
         prefix: u32,
-        then: impl FnOnce(&mut Table, &[u8], &[u8]),
-    ) -> Result<(), Damaged> {
+        on_field: impl FnOnce(&mut Table, &[u8], &[u8]),
+    ) -> Result<(), HpackError> {
         let mut text = mem::take(&mut self.text);
         text.clear();
-        match integer(rest, prefix)? {
-            0 => string(rest, &mut text)?,
+        match read_integer(rest, prefix)? {
+            0 => read_string(rest, &mut text)?,
             index => text.extend_from_slice(self.table.field(index)?.0),
         }
         let name = text.len();
-        string(rest, &mut text)?;
+        read_string(rest, &mut text)?;
         let (name, value) = text.split_at(name);
-        then(&mut self.table, name, value);
+        on_field(&mut self.table, name, value);
         self.text = text;
         Ok(())
     }
 }
 
-/// Takes an integer whose first bits are the lowest of the first byte (section 5.1).
-fn integer(rest: &mut &[u8], prefix: u32) -> Result<usize, Damaged> {
-    let (first, mut bytes) = rest.split_first().ok_or(Damaged)?;
-    let most = (1 << prefix) - 1;
-    let mut value = usize::from(*first) & most;
-    if value == most {
-        // Nothing that is said here is as long as four bytes can say.
+/// Consumes an integer that starts in the lowest `prefix` bits of the first byte (section 5.1).
+fn read_integer(rest: &mut &[u8], prefix: u32) -> Result<usize, HpackError> {
+    let (first, mut bytes) = rest.split_first().ok_or(HpackError)?;
+    let prefix_max = (1 << prefix) - 1;
+    let mut value = usize::from(*first) & prefix_max;
+    if value == prefix_max {
+        // No valid length or index needs more than 4 continuation bytes.
         for shift in [0, 7, 14, 21] {
-            let (byte, after) = bytes.split_first().ok_or(Damaged)?;
+            let (byte, after) = bytes.split_first().ok_or(HpackError)?;
             bytes = after;
             value += usize::from(byte & 0x7f) << shift;
             if byte & 0x80 == 0 {
@@ -87,26 +87,26 @@ fn integer(rest: &mut &[u8], prefix: u32) -> Result<usize, Damaged> {
                 return Ok(value);
             }
         }
-        return Err(Damaged);
+        return Err(HpackError);
     }
     *rest = bytes;
     Ok(value)
 }
 
-/// Takes a text (section 5.2).
-fn string(rest: &mut &[u8], text: &mut Vec<u8>) -> Result<(), Damaged> {
-    let is_coded = rest.first().is_some_and(|first| first & 0x80 != 0);
-    let length = integer(rest, 7)?;
-    let (written, after) = rest.split_at_checked(length).ok_or(Damaged)?;
+/// Consumes a string literal and appends it to `text` (section 5.2).
+fn read_string(rest: &mut &[u8], text: &mut Vec<u8>) -> Result<(), HpackError> {
+    let is_huffman = rest.first().is_some_and(|first| first & 0x80 != 0);
+    let length = read_integer(rest, 7)?;
+    let (encoded, after) = rest.split_at_checked(length).ok_or(HpackError)?;
     *rest = after;
-    if is_coded {
-        return huffman::decode(written, text);
+    if is_huffman {
+        return huffman::decode(encoded, text);
     }
-    text.extend_from_slice(written);
+    text.extend_from_slice(encoded);
     Ok(())
 }
 
-/// Writes a field out, to be remembered by nobody.
+/// Encodes a field as a literal without indexing.
 pub fn write(out: &mut Vec<u8>, name: &[u8], value: &[u8]) {
     out.push(0);
     for text in [name, value] {
@@ -116,12 +116,12 @@ pub fn write(out: &mut Vec<u8>, name: &[u8], value: &[u8]) {
 }
 
 fn write_length(out: &mut Vec<u8>, length: usize) {
-    let most = 0x7f;
-    let Some(mut rest) = length.checked_sub(most) else {
+    let prefix_max = 0x7f;
+    let Some(mut rest) = length.checked_sub(prefix_max) else {
         // Below 127, so it fits.
         return out.push(length as u8);
     };
-    out.push(most as u8);
+    out.push(prefix_max as u8);
     while rest >= 0x80 {
         out.push(rest as u8 | 0x80);
         rest >>= 7;
@@ -135,42 +135,42 @@ mod tests {
 
     use super::*;
 
-    fn read(decoder: &mut Decoder, block: &[u8]) -> Result<Vec<(String, String)>, Damaged> {
+    fn decode_fields(decoder: &mut Decoder, block: &[u8]) -> Result<Vec<(String, String)>, HpackError> {
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         let mut fields = Vec::new();
         decoder.decode(block, |name, value| fields.push((text(name), text(value))))?;
         Ok(fields)
     }
 
-    fn bytes(hex: &str) -> Vec<u8> {
+    fn from_hex(hex: &str) -> Vec<u8> {
         let digits: Vec<u8> = hex.bytes().filter(|byte| !byte.is_ascii_whitespace()).collect();
         let pair = |two: &[u8]| u8::from_str_radix(std::str::from_utf8(two).expect("digits"), 16).expect("hex");
         digits.chunks(2).map(pair).collect()
     }
 
-    fn fields(of: &[(&str, &str)]) -> Result<Vec<(String, String)>, Damaged> {
-        Ok(of.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect())
+    fn fields(pairs: &[(&str, &str)]) -> Result<Vec<(String, String)>, HpackError> {
+        Ok(pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect())
     }
 
-    /// RFC 7541, appendix C.3 and C.4: three requests on one connection, written out and coded.
+    /// RFC 7541, appendices C.3 and C.4: 3 requests on one connection, without and with Huffman coding.
     #[test]
-    fn the_requests_of_the_rfc_are_read() {
+    fn decodes_rfc_examples() {
         let plain = [
             "8286 8441 0f77 7777 2e65 7861 6d70 6c65 2e63 6f6d",
             "8286 84be 5808 6e6f 2d63 6163 6865",
             "8287 85bf 400a 6375 7374 6f6d 2d6b 6579 0c63 7573 746f 6d2d 7661 6c75 65",
         ];
-        let coded = [
+        let huffman = [
             "8286 8441 8cf1 e3c2 e5f2 3a6b a0ab 90f4 ff",
             "8286 84be 5886 a8eb 1064 9cbf",
             "8287 85bf 4088 25a8 49e9 5ba9 7d7f 8925 a849 e95b b8e8 b4bf",
         ];
-        for [first, second, third] in [plain, coded] {
+        for [first, second, third] in [plain, huffman] {
             let mut decoder = Decoder::default();
-            let begin = [(":method", "GET"), (":scheme", "http"), (":path", "/"), (":authority", "www.example.com")];
-            assert_eq!(read(&mut decoder, &bytes(first)), fields(&begin));
-            let cached = [&begin[..], &[("cache-control", "no-cache")]].concat();
-            assert_eq!(read(&mut decoder, &bytes(second)), fields(&cached));
+            let common = [(":method", "GET"), (":scheme", "http"), (":path", "/"), (":authority", "www.example.com")];
+            assert_eq!(decode_fields(&mut decoder, &from_hex(first)), fields(&common));
+            let cached = [&common[..], &[("cache-control", "no-cache")]].concat();
+            assert_eq!(decode_fields(&mut decoder, &from_hex(second)), fields(&cached));
             let other = [
                 (":method", "GET"),
                 (":scheme", "https"),
@@ -178,44 +178,44 @@ mod tests {
                 (":authority", "www.example.com"),
                 ("custom-key", "custom-value"),
             ];
-            assert_eq!(read(&mut decoder, &bytes(third)), fields(&other));
+            assert_eq!(decode_fields(&mut decoder, &from_hex(third)), fields(&other));
         }
     }
 
     #[test]
-    fn the_oldest_fields_make_room_and_their_indexes_move() {
+    fn evicts_oldest_fields_and_shifts_indexes() {
         let mut decoder = Decoder::default();
-        // Room for two fields of two bytes each.
+        // Limit the table to 2 fields of 2 bytes each.
         let limit = [0x3f, 68 - 31];
-        let say = |name: u8| [0x40, 1, name, 1, b'v'];
-        let block = [&limit[..], &say(b'a'), &say(b'b'), &say(b'c'), &[0x80 | 62, 0x80 | 63]].concat();
+        let literal = |name: u8| [0x40, 1, name, 1, b'v'];
+        let block = [&limit[..], &literal(b'a'), &literal(b'b'), &literal(b'c'), &[0x80 | 62, 0x80 | 63]].concat();
         let expected = [("a", "v"), ("b", "v"), ("c", "v"), ("c", "v"), ("b", "v")];
-        assert_eq!(read(&mut decoder, &block), fields(&expected));
-        assert_eq!(read(&mut decoder, &[0x80 | 64]), Err(Damaged));
-        // One that is larger than the table empties it.
+        assert_eq!(decode_fields(&mut decoder, &block), fields(&expected));
+        assert_eq!(decode_fields(&mut decoder, &[0x80 | 64]), Err(HpackError));
+        // A field that is larger than the table empties it.
         let large = [&[0x40, 1, b'd', 40][..], &[b'v'; 40]].concat();
-        read(&mut decoder, &large).expect("shown, though not kept");
-        assert_eq!(read(&mut decoder, &[0x80 | 62]), Err(Damaged));
+        decode_fields(&mut decoder, &large).expect("the field is decoded but not stored");
+        assert_eq!(decode_fields(&mut decoder, &[0x80 | 62]), Err(HpackError));
     }
 
     #[test]
-    fn what_cannot_be_read_is_damaged() {
-        // No index; one that nobody said; a text that is cut off; a length without end; a table that is too large.
-        let damaged = [
+    fn rejects_invalid_blocks() {
+        // Index 0, an unknown index, a truncated string, an unterminated integer, and an oversized table.
+        let invalid = [
             &[0x80][..],
             &[0xff, 0],
             &[0x40, 1, b'a', 9, b'v'],
             &[0x7f, 0xff, 0xff, 0xff, 0xff, 0xff],
             &[0x3f, 0xe2, 0x1f],
         ];
-        for block in damaged {
-            assert_eq!(read(&mut Decoder::default(), block), Err(Damaged), "{block:?}");
+        for block in invalid {
+            assert_eq!(decode_fields(&mut Decoder::default(), block), Err(HpackError), "{block:?}");
         }
     }
 
     proptest! {
         #[test]
-        fn what_is_written_is_read(name: Vec<u8>, value in prop::collection::vec(any::<u8>(), 0..20_000)) {
+        fn literal_fields_round_trip(name: Vec<u8>, value in prop::collection::vec(any::<u8>(), 0..20_000)) {
             let mut block = Vec::new();
             write(&mut block, &name, &value);
             let mut read = None;
@@ -224,7 +224,7 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_are_read_or_refused(blocks: Vec<Vec<u8>>) {
+        fn arbitrary_input_does_not_panic(blocks: Vec<Vec<u8>>) {
             let mut decoder = Decoder::default();
             for block in blocks {
                 let _ = decoder.decode(&block, |_, _| {});

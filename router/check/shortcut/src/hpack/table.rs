@@ -1,16 +1,16 @@
-//! What indexes of compressed headers stand for (RFC 7541, section 2.3 and appendix A).
+//! The static and dynamic tables of HPACK (RFC 7541, section 2.3 and appendix A).
 
 use std::collections::VecDeque;
 
-use super::Damaged;
+use super::HpackError;
 
-/// The most that a caller's own fields may take here: what HTTP/2 allows for as long as nobody says otherwise, and nobody does.
+/// The maximum size of the dynamic table in bytes. This is the HTTP/2 default, which the router never changes.
 const MAX_SIZE: usize = 4_096;
-/// What each field takes besides its text.
-const OVERHEAD: usize = 32;
+/// The bytes that each entry counts in addition to its name and value.
+const ENTRY_OVERHEAD: usize = 32;
 
-/// Fields that everybody knows, from index 1 on.
-const KNOWN: [(&str, &str); 61] = [
+/// The predefined fields, starting at index 1.
+const STATIC_TABLE: [(&str, &str); 61] = [
     (":authority", ""),
     (":method", "GET"),
     (":method", "POST"),
@@ -74,61 +74,65 @@ const KNOWN: [(&str, &str); 61] = [
     ("www-authenticate", ""),
 ];
 
-/// The fields that a caller refers to by an index: those that everybody knows, and those that it said before.
+/// The fields that a client can reference by index: the static table, followed by the dynamic table.
 pub struct Table {
-    /// The last one first.
+    /// Newest first.
     dynamic: VecDeque<Field>,
-    /// What they take.
+    /// The current size of the dynamic table in bytes.
     size: usize,
-    /// What they may take.
+    /// The maximum `size`, as set by the client.
     limit: usize,
 }
 
-/// Name and value in one text.
+/// A name and its value, concatenated.
 struct Field {
     text: Box<[u8]>,
-    name: usize,
+    name_len: usize,
 }
 
 // === impl Table ===
 
 impl Table {
-    /// Nothing said yet.
+    /// Creates a table without dynamic entries.
     pub fn new() -> Table {
         Table { dynamic: VecDeque::new(), size: 0, limit: MAX_SIZE }
     }
 
-    /// Name and value of the field that an index stands for.
-    pub fn field(&self, index: usize) -> Result<(&[u8], &[u8]), Damaged> {
-        let at = index.checked_sub(1).ok_or(Damaged)?;
-        match KNOWN.get(at) {
+    /// Returns the name and value at a 1-based index.
+    pub fn field(&self, index: usize) -> Result<(&[u8], &[u8]), HpackError> {
+        let offset = index.checked_sub(1).ok_or(HpackError)?;
+        match STATIC_TABLE.get(offset) {
             Some((name, value)) => Ok((name.as_bytes(), value.as_bytes())),
-            None => self.dynamic.get(at - KNOWN.len()).map(|field| field.text.split_at(field.name)).ok_or(Damaged),
+            None => self
+                .dynamic
+                .get(offset - STATIC_TABLE.len())
+                .map(|field| field.text.split_at(field.name_len))
+                .ok_or(HpackError),
         }
     }
 
-    /// A caller said a field that it may refer to from now on; the oldest make room for it.
+    /// Adds a field to the dynamic table, and evicts the oldest entries as needed.
     pub fn add(&mut self, name: &[u8], value: &[u8]) {
-        let field = Field { text: [name, value].concat().into(), name: name.len() };
-        // One that is larger than the whole table leaves it empty.
-        self.make_room(field.size());
+        let field = Field { text: [name, value].concat().into(), name_len: name.len() };
+        // A field that is larger than the whole table leaves it empty.
+        self.evict_for(field.size());
         if field.size() <= self.limit {
             self.size += field.size();
             self.dynamic.push_front(field);
         }
     }
 
-    /// The caller wants no more to be kept than this.
-    pub fn limit(&mut self, size: usize) -> Result<(), Damaged> {
+    /// Applies a dynamic table size update.
+    pub fn set_limit(&mut self, size: usize) -> Result<(), HpackError> {
         if size > MAX_SIZE {
-            return Err(Damaged);
+            return Err(HpackError);
         }
         self.limit = size;
-        self.make_room(0);
+        self.evict_for(0);
         Ok(())
     }
 
-    fn make_room(&mut self, size: usize) {
+    fn evict_for(&mut self, size: usize) {
         while self.size + size > self.limit
             && let Some(oldest) = self.dynamic.pop_back()
         {
@@ -141,6 +145,6 @@ impl Table {
 
 impl Field {
     fn size(&self) -> usize {
-        self.text.len() + OVERHEAD
+        self.text.len() + ENTRY_OVERHEAD
     }
 }

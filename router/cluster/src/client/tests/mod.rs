@@ -1,4 +1,4 @@
-//! The way to the shards against real servers that are scripted: who counts, who is asked again, and when it is over.
+//! Tests the cluster client against scripted nodes: quorums, hedging, retries and deadlines.
 
 mod scripted;
 
@@ -9,154 +9,155 @@ use dnc_core::ids::{RequestId, ShardId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::{Origin, Suppression};
 use dnc_core::tenant::DEFAULT_TENANT_ID;
-use dnc_core::verdict::{CallScope, Cause, LiveFinding, Verdict};
+use dnc_core::verdict::{CallScope, Cause, OptOutFinding, Verdict};
 use dnc_proto::internal as wire;
 use tokio::time::{Instant, timeout};
 
-use self::scripted::{Cluster, Leads, Manner, Node, activate, founded};
+use self::scripted::{Behavior, Leadership, ScriptedCluster, ScriptedNode, activate, bootstrap_catalog};
 use super::*;
 
 /// Long enough for anything on loopback, however busy the machine is.
-const LONG: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
-async fn check(route: &ShardClient, limit: Duration) -> Verdict {
+async fn check(client: &ShardClient, limit: Duration) -> Verdict {
     let number = PhoneNumber::from_u64(12_015_550_100).expect("a number");
-    let asker = CallScope::tenant(DEFAULT_TENANT_ID);
-    let checked = route.check(&[number], &asker, "r", Instant::now() + limit).await;
-    checked.judgements.get(0).expect("judged").verdict()
+    let scope = CallScope::tenant(DEFAULT_TENANT_ID);
+    let results = client.check(&[number], &scope, "r", Instant::now() + limit).await;
+    results.evaluations.get(0).expect("an evaluation").verdict()
 }
 
-fn listing() -> LiveFinding {
-    LiveFinding::of(
+fn opt_out() -> OptOutFinding {
+    OptOutFinding::new(
         dnc_core::ids::RegistryId(2),
         &Suppression::new(RequestId(1), DEFAULT_TENANT_ID, Origin::Consumer, 0),
     )
 }
 
 #[tokio::test]
-async fn two_of_three_that_answer_settle_a_check() {
-    let cluster = Cluster::start().await;
-    assert_eq!(check(&cluster.route, LONG).await, Verdict::Clear);
-    cluster.nodes[1].script.lock().manner = Manner::Refuses;
-    assert_eq!(check(&cluster.route, LONG).await, Verdict::Clear);
+async fn two_of_three_replicas_complete_a_check() {
+    let cluster = ScriptedCluster::start().await;
+    assert_eq!(check(&cluster.client, TIMEOUT).await, Verdict::Clear);
+    cluster.nodes[1].script.lock().behavior = Behavior::Fails;
+    assert_eq!(check(&cluster.client, TIMEOUT).await, Verdict::Clear);
 }
 
 #[tokio::test]
-async fn a_router_that_the_cluster_has_gone_on_without_clears_no_number() {
-    let cluster = Cluster::start().await;
-    assert_eq!(check(&cluster.route, LONG).await, Verdict::Clear);
+async fn router_below_the_feature_level_returns_unknown() {
+    let cluster = ScriptedCluster::start().await;
+    assert_eq!(check(&cluster.client, TIMEOUT).await, Verdict::Clear);
     let mut newer = cluster.catalog.clone();
     newer.revision += 1;
     newer.level = dnc_core::release::LEVEL + 1;
     assert!(cluster.cache.offer(newer).is_err());
-    assert_eq!(check(&cluster.route, LONG).await, Verdict::Unknown(Cause::Unavailable));
+    assert_eq!(check(&cluster.client, TIMEOUT).await, Verdict::Unknown(Cause::Unavailable));
 }
 
 #[tokio::test]
-async fn checks_that_come_together_are_answered_each() {
-    let cluster = Cluster::start().await;
-    let verdicts = futures::future::join_all((0..50).map(|_| check(&cluster.route, LONG))).await;
+async fn concurrent_checks_all_get_results() {
+    let cluster = ScriptedCluster::start().await;
+    let verdicts = futures::future::join_all((0..50).map(|_| check(&cluster.client, TIMEOUT))).await;
     assert_eq!(verdicts, [Verdict::Clear; 50]);
-    cluster.each(|script| script.live = Some(listing()));
-    let verdicts = futures::future::join_all((0..50).map(|_| check(&cluster.route, LONG))).await;
+    cluster.update_all(|script| script.opt_out = Some(opt_out()));
+    let verdicts = futures::future::join_all((0..50).map(|_| check(&cluster.client, TIMEOUT))).await;
     assert_eq!(verdicts, [Verdict::Listed; 50]);
 }
 
 #[tokio::test]
-async fn a_bulk_that_no_node_answers_in_one_call_is_asked_about_in_several() {
-    let cluster = Cluster::start().await;
+async fn large_bulk_check_is_split_into_several_requests() {
+    let cluster = ScriptedCluster::start().await;
     let numbers = 12_015_550_000..12_015_550_000 + 2 * wire::NodeCheckRequest::MAX_NUMBERS as u64 + 1;
     let numbers: Vec<PhoneNumber> = numbers.map(|digits| PhoneNumber::from_u64(digits).expect("a number")).collect();
-    let asker = CallScope::tenant(DEFAULT_TENANT_ID);
-    let checked = cluster.route.check(&numbers, &asker, "r", Instant::now() + LONG).await;
-    assert_eq!(checked.judgements.len(), numbers.len());
-    assert!(checked.judgements.distinct().iter().all(|judged| judged.verdict() == Verdict::Clear));
+    let scope = CallScope::tenant(DEFAULT_TENANT_ID);
+    let results = cluster.client.check(&numbers, &scope, "r", Instant::now() + TIMEOUT).await;
+    assert_eq!(results.evaluations.len(), numbers.len());
+    assert!(results.evaluations.distinct().iter().all(|evaluation| evaluation.verdict() == Verdict::Clear));
 }
 
-/// Node 1 listens at the address of node 2 too; node 3, whose log is newer, is cut off. Node 1 alone must not clear a number.
+/// Node 2's address also leads to node 1, and node 3, whose log is newer, is unreachable. Node 1 alone must not make a
+/// number CLEAR.
 #[tokio::test]
 async fn one_process_at_the_addresses_of_two_nodes_counts_once() {
-    for looks in [true, false] {
-        let cluster = Cluster::start().await;
-        cluster.nodes[0].script.lock().looks = looks;
-        cluster.nodes[2].script.lock().manner = Manner::Hangs;
+    for verifies_id in [true, false] {
+        let cluster = ScriptedCluster::start().await;
+        cluster.nodes[0].script.lock().verifies_id = verifies_id;
+        cluster.nodes[2].script.lock().behavior = Behavior::Hangs;
         let mut catalog = cluster.catalog.clone();
         catalog.nodes.get_mut(&2).expect("joined").addresses.service = cluster.nodes[0].address.clone();
         catalog.revision += 1;
-        cluster.cache.offer(catalog).expect("one cluster");
-        let verdict = check(&cluster.route, Duration::from_millis(500)).await;
+        cluster.cache.offer(catalog).expect("the cluster ID matches");
+        let verdict = check(&cluster.client, Duration::from_millis(500)).await;
         assert_eq!(verdict, Verdict::Unknown(Cause::Unavailable));
         {
             let mut third = cluster.nodes[2].script.lock();
-            third.manner = Manner::Answers;
-            third.log = 2;
-            third.live = Some(listing());
+            third.behavior = Behavior::Responds;
+            third.last_index = 2;
+            third.opt_out = Some(opt_out());
         }
-        assert_eq!(check(&cluster.route, LONG).await, Verdict::Listed);
+        assert_eq!(check(&cluster.client, TIMEOUT).await, Verdict::Listed);
     }
 }
 
 #[tokio::test]
-async fn how_they_stand_is_asked_of_all_nodes_that_have_an_address_with_replicas_or_without() {
-    let cluster = Cluster::start().await;
-    let fourth = Node::start(4).await;
+async fn replica_status_queries_every_node_with_an_address() {
+    let cluster = ScriptedCluster::start().await;
+    let fourth = ScriptedNode::start(4).await;
     let mut catalog = cluster.catalog.clone();
     for (id, service) in [(4, fourth.address.clone()), (5, String::new())] {
         let addresses = dnc_core::catalog::NodeAddresses { service, raft: "n:2".into() };
         catalog.nodes.insert(
             id,
-            dnc_core::catalog::Node { id, incarnation: 0, addresses, zone: String::new(), runs: Default::default() },
+            dnc_core::catalog::Node { id, incarnation: 0, addresses, zone: String::new(), release: Default::default() },
         );
     }
     catalog.revision += 1;
-    cluster.cache.offer(catalog).expect("one cluster");
-    let asked = cluster.route.replicas(Instant::now() + LONG).await;
-    assert!(asked.iter().all(|asked| asked.result.is_ok()), "{asked:?}");
-    assert_eq!(asked.iter().map(|asked| asked.node).collect::<Vec<_>>(), [1, 2, 3, 4]);
-    // What a version needs is asked of those that hold replicas.
+    cluster.cache.offer(catalog).expect("the cluster ID matches");
+    let status = cluster.client.replicas(Instant::now() + TIMEOUT).await;
+    assert!(status.iter().all(|status| status.result.is_ok()), "{status:?}");
+    assert_eq!(status.iter().map(|status| status.node).collect::<Vec<_>>(), [1, 2, 3, 4]);
+    // Version status is requested only from nodes that have replicas.
     let (registry, version) = (dnc_core::ids::RegistryId(1), dnc_core::ids::VersionId(1));
-    let asked = cluster.route.version_status(registry, version, Instant::now() + LONG).await;
-    assert_eq!(asked.len(), 3);
+    let status = cluster.client.version_status(registry, version, Instant::now() + TIMEOUT).await;
+    assert_eq!(status.len(), 3);
 }
 
 #[tokio::test]
-async fn what_another_node_says_of_a_write_is_no_acknowledgement() {
-    let cluster = Cluster::start().await;
+async fn response_from_wrong_node_does_not_acknowledge_a_write() {
+    let cluster = ScriptedCluster::start().await;
     let barrier = ShardCommand::Barrier { revision: 1 };
     let soon = || Instant::now() + Duration::from_millis(300);
-    assert!(cluster.route.write(ShardId(0), &barrier, Instant::now() + LONG).await.is_ok());
-    cluster.each(|script| {
-        script.looks = false;
+    assert!(cluster.client.write(ShardId(0), &barrier, Instant::now() + TIMEOUT).await.is_ok());
+    cluster.update_all(|script| {
+        script.verifies_id = false;
         script.id = 9;
     });
-    let outcome = cluster.route.write(ShardId(0), &barrier, soon()).await;
+    let outcome = cluster.client.write(ShardId(0), &barrier, soon()).await;
     assert_eq!(outcome, Err(WriteError::Unknown(ShardId(0))));
-    // Those who look refuse, so it surely was not done.
-    cluster.each(|script| script.looks = true);
-    let outcome = cluster.route.write(ShardId(0), &barrier, soon()).await;
+    // Nodes that verify the target ID reject the write, so it was definitely not applied.
+    cluster.update_all(|script| script.verifies_id = true);
+    let outcome = cluster.client.write(ShardId(0), &barrier, soon()).await;
     assert_eq!(outcome, Err(WriteError::NoLeader(ShardId(0))));
-    assert!(cluster.route.replicas(soon()).await.iter().all(|asked| asked.result.is_err()));
+    assert!(cluster.client.replicas(soon()).await.iter().all(|status| status.result.is_err()));
 }
 
 #[tokio::test]
-async fn a_write_that_one_node_does_not_take_goes_to_another_and_names_the_cause_if_there_is_none() {
-    let cluster = Cluster::start().await;
+async fn rejected_write_fails_over_or_reports_the_reason() {
+    let cluster = ScriptedCluster::start().await;
     let barrier = ShardCommand::Barrier { revision: 1 };
-    cluster.each(|script| script.held = script.id != 2);
-    assert!(cluster.route.write(ShardId(0), &barrier, Instant::now() + LONG).await.is_ok());
-    cluster.each(|script| script.held = true);
-    let outcome = cluster.route.write(ShardId(0), &barrier, Instant::now() + Duration::from_millis(300)).await;
-    assert_eq!(outcome, Err(WriteError::Held { shard: ShardId(0), why: "its disk is full".into() }));
+    cluster.update_all(|script| script.rejects_writes = script.id != 2);
+    assert!(cluster.client.write(ShardId(0), &barrier, Instant::now() + TIMEOUT).await.is_ok());
+    cluster.update_all(|script| script.rejects_writes = true);
+    let outcome = cluster.client.write(ShardId(0), &barrier, Instant::now() + Duration::from_millis(300)).await;
+    assert_eq!(outcome, Err(WriteError::NotAccepting { shard: ShardId(0), reason: "its disk is full".into() }));
 }
 
-/// Nodes drop the versions of a view that is two behind: nothing that they say by it can suffice.
+/// Nodes drop the list versions of a view that is 2 activations old, so no response for that view is sufficient.
 #[tokio::test]
 async fn a_router_two_activations_behind_catches_up_from_the_node_that_is_ahead() {
-    let cluster = Cluster::start().await;
+    let cluster = ScriptedCluster::start().await;
     let mut newer = cluster.catalog.clone();
     activate(&mut newer);
     activate(&mut newer);
-    cluster.each(|script| {
+    cluster.update_all(|script| {
         script.views = (newer.view_revision, newer.view_revision);
         script.gossips = false;
     });
@@ -166,206 +167,206 @@ async fn a_router_two_activations_behind_catches_up_from_the_node_that_is_ahead(
         second.catalog = Some(newer.clone());
     }
     let started = Instant::now();
-    assert_eq!(check(&cluster.route, LONG).await, Verdict::Clear);
-    assert!(started.elapsed() < LONG / 2);
-    assert_eq!(cluster.route.known().catalog.revision, newer.revision);
+    assert_eq!(check(&cluster.client, TIMEOUT).await, Verdict::Clear);
+    assert!(started.elapsed() < TIMEOUT / 2);
+    assert_eq!(cluster.client.snapshot().catalog.revision, newer.revision);
 }
 
 #[tokio::test]
-async fn a_router_behind_goes_on_when_the_meta_group_brings_the_catalog_though_nodes_do_not() {
-    let cluster = Cluster::start().await;
+async fn outdated_router_catches_up_from_the_meta_group() {
+    let cluster = ScriptedCluster::start().await;
     let mut newer = cluster.catalog.clone();
     activate(&mut newer);
-    cluster.each(|script| {
+    cluster.update_all(|script| {
         script.barrier = newer.revision;
         script.views = (0, newer.view_revision);
         script.gossips = false;
     });
-    let (route, cache) = (cluster.route.clone(), cluster.cache.clone());
-    let asked = tokio::spawn(async move { check(&route, LONG).await });
-    // Asked by the older catalog first.
+    let (client, cache) = (cluster.client.clone(), cluster.cache.clone());
+    let task = tokio::spawn(async move { check(&client, TIMEOUT).await });
+    // Wait until the check has started with the older catalog.
     while cluster.checks() == 0 {
         tokio::task::yield_now().await;
     }
-    cache.offer(newer).expect("one cluster");
-    assert_eq!(timeout(LONG / 2, asked).await.expect("in time").expect("no panic"), Verdict::Clear);
+    cache.offer(newer).expect("the cluster ID matches");
+    assert_eq!(timeout(TIMEOUT / 2, task).await.expect("in time").expect("no panic"), Verdict::Clear);
 }
 
 #[tokio::test]
-async fn a_newer_catalog_that_nobody_brings_makes_unknown_and_never_clear() {
-    let cluster = Cluster::start().await;
-    cluster.each(|script| script.barrier = u64::MAX);
-    let verdict = check(&cluster.route, Duration::from_millis(300)).await;
+async fn unobtainable_newer_catalog_returns_unknown() {
+    let cluster = ScriptedCluster::start().await;
+    cluster.update_all(|script| script.barrier = u64::MAX);
+    let verdict = check(&cluster.client, Duration::from_millis(300)).await;
     assert_eq!(verdict, Verdict::Unknown(Cause::Unavailable));
 }
 
 #[tokio::test]
-async fn nodes_that_refuse_at_once_are_asked_again_at_a_pace_and_the_deadline_is_kept() {
-    let cluster = Cluster::start().await;
-    for manner in [Manner::Refuses, Manner::HasNone(wire::NoAnswer::Starting)] {
-        cluster.each(|script| {
-            script.manner = manner.clone();
+async fn immediate_errors_are_retried_with_backoff_until_the_deadline() {
+    let cluster = ScriptedCluster::start().await;
+    for behavior in [Behavior::Fails, Behavior::NoResult(wire::NoAnswer::Starting)] {
+        cluster.update_all(|script| {
+            script.behavior = behavior.clone();
             script.checks = 0;
         });
         let started = Instant::now();
-        let verdict = check(&cluster.route, Duration::from_millis(500)).await;
+        let verdict = check(&cluster.client, Duration::from_millis(500)).await;
         assert_eq!(verdict, Verdict::Unknown(Cause::Unavailable));
-        assert!(started.elapsed() < LONG / 2);
-        // Waves after 0, 15, 45, 105, 205, 305 and 405 ms, each of three calls at most.
+        assert!(started.elapsed() < TIMEOUT / 2);
+        // Waves start after 0, 15, 45, 105, 205, 305 and 405 ms, each with at most 3 calls.
         assert!(cluster.checks() <= 21, "{} calls", cluster.checks());
     }
 }
 
 #[tokio::test]
-async fn numbers_whose_shard_has_no_majority_are_unknown_as_soon_as_connections_are_refused() {
-    let mut cluster = Cluster::start().await;
-    cluster.nodes[0].script.lock().leads = Some(Leads::WithoutLease);
-    assert_eq!(check(&cluster.route, LONG).await, Verdict::Clear);
+async fn unreachable_majority_returns_unknown_immediately() {
+    let mut cluster = ScriptedCluster::start().await;
+    cluster.nodes[0].script.lock().leadership = Some(Leadership::WithoutLease);
+    assert_eq!(check(&cluster.client, TIMEOUT).await, Verdict::Clear);
     cluster.nodes.truncate(2);
-    assert_eq!(check(&cluster.route, LONG).await, Verdict::Clear);
+    assert_eq!(check(&cluster.client, TIMEOUT).await, Verdict::Clear);
     cluster.nodes.truncate(1);
     for _ in 0..3 {
         let started = Instant::now();
-        assert_eq!(check(&cluster.route, LONG).await, Verdict::Unknown(Cause::Unavailable));
-        assert!(started.elapsed() < LONG / 2);
+        assert_eq!(check(&cluster.client, TIMEOUT).await, Verdict::Unknown(Cause::Unavailable));
+        assert!(started.elapsed() < TIMEOUT / 2);
     }
-    // Who leads alone under its lease needs no other.
-    cluster.nodes[0].script.lock().leads = Some(Leads::UnderLease);
-    assert_eq!(check(&cluster.route, LONG).await, Verdict::Clear);
+    // A leader that holds its lease needs no other replica.
+    cluster.nodes[0].script.lock().leadership = Some(Leadership::UnderLease);
+    assert_eq!(check(&cluster.client, TIMEOUT).await, Verdict::Clear);
 }
 
 #[tokio::test]
-async fn a_write_that_no_connection_opens_for_was_not_done() {
-    let mut cluster = Cluster::start().await;
+async fn write_without_a_connection_is_reported_as_not_applied() {
+    let mut cluster = ScriptedCluster::start().await;
     cluster.nodes.clear();
     let barrier = ShardCommand::Barrier { revision: 1 };
     for limit in [Duration::ZERO, Duration::from_millis(300)] {
-        let outcome = cluster.route.write(ShardId(0), &barrier, Instant::now() + limit).await;
+        let outcome = cluster.client.write(ShardId(0), &barrier, Instant::now() + limit).await;
         assert_eq!(outcome, Err(WriteError::NoLeader(ShardId(0))));
     }
 }
 
 #[tokio::test]
-async fn a_replica_without_an_answer_is_passed_over_by_the_next_check() {
-    let cluster = Cluster::hedging_after(LONG).await;
-    cluster.nodes[0].script.lock().manner = Manner::HasNone(wire::NoAnswer::NotHere);
-    // By turns each pair of the three is asked first: one of these checks meets the first node.
+async fn later_checks_skip_a_failed_replica() {
+    let cluster = ScriptedCluster::with_hedge_delay(TIMEOUT).await;
+    cluster.nodes[0].script.lock().behavior = Behavior::NoResult(wire::NoAnswer::NotHere);
+    // The first wave rotates through all 3 pairs of nodes, so one of these checks reaches node 1.
     for _ in 0..3 {
-        assert_eq!(check(&cluster.route, LONG).await, Verdict::Clear);
+        assert_eq!(check(&cluster.client, TIMEOUT).await, Verdict::Clear);
     }
-    let met = cluster.nodes[0].checks();
-    assert!(met > 0);
-    let turns = Instant::now();
+    let checks_before = cluster.nodes[0].checks();
+    assert!(checks_before > 0);
+    let started = Instant::now();
     for _ in 0..6 {
-        assert_eq!(check(&cluster.route, LONG).await, Verdict::Clear);
+        assert_eq!(check(&cluster.client, TIMEOUT).await, Verdict::Clear);
     }
-    // Unless the machine was so slow that it is trusted again.
-    assert!(cluster.nodes[0].checks() == met || turns.elapsed() > Duration::from_millis(500));
+    // On a very slow machine, the replica's failure mark may have expired.
+    assert!(cluster.nodes[0].checks() == checks_before || started.elapsed() > Duration::from_millis(500));
 }
 
 #[tokio::test]
-async fn a_replica_far_away_is_asked_before_one_that_is_silent() {
-    let cluster = Cluster::start().await;
-    cluster.nodes[0].script.lock().manner = Manner::Hangs;
-    cluster.nodes[2].script.lock().manner = Manner::Lags(Duration::from_millis(40));
-    // By turns each pair of the three is asked first: then this router knows both.
+async fn slow_replica_is_preferred_to_unresponsive_one() {
+    let cluster = ScriptedCluster::start().await;
+    cluster.nodes[0].script.lock().behavior = Behavior::Hangs;
+    cluster.nodes[2].script.lock().behavior = Behavior::Lags(Duration::from_millis(40));
+    // The first wave rotates through all 3 pairs of nodes, so the router observes both unhealthy ones.
     for _ in 0..3 {
-        assert_eq!(check(&cluster.route, LONG).await, Verdict::Clear);
+        assert_eq!(check(&cluster.client, TIMEOUT).await, Verdict::Clear);
     }
-    let (met, turns) = (cluster.nodes[0].checks(), Instant::now());
+    let (checks_before, started) = (cluster.nodes[0].checks(), Instant::now());
     for _ in 0..4 {
-        assert_eq!(check(&cluster.route, LONG).await, Verdict::Clear);
+        assert_eq!(check(&cluster.client, TIMEOUT).await, Verdict::Clear);
     }
-    // Unless the machine was so slow that it is trusted again.
-    assert!(cluster.nodes[0].checks() == met || turns.elapsed() > Duration::from_millis(500));
+    // On a very slow machine, the node's failure mark may have expired.
+    assert!(cluster.nodes[0].checks() == checks_before || started.elapsed() > Duration::from_millis(500));
 }
 
 #[tokio::test]
-async fn a_leader_under_its_lease_is_asked_alone_and_the_others_as_soon_as_it_is_not() {
-    let cluster = Cluster::hedging_after(LONG).await;
-    cluster.nodes[1].script.lock().leads = Some(Leads::UnderLease);
-    // By turns each pair of the three is asked first: then this router knows.
+async fn queries_only_the_leader_while_it_holds_its_lease() {
+    let cluster = ScriptedCluster::with_hedge_delay(TIMEOUT).await;
+    cluster.nodes[1].script.lock().leadership = Some(Leadership::UnderLease);
+    // The first wave rotates through all 3 pairs of nodes, so the router finds the leader.
     for _ in 0..3 {
-        assert_eq!(check(&cluster.route, LONG).await, Verdict::Clear);
+        assert_eq!(check(&cluster.client, TIMEOUT).await, Verdict::Clear);
     }
     let others = || cluster.nodes[0].checks() + cluster.nodes[2].checks();
-    let met = others();
-    cluster.nodes[1].script.lock().live = Some(listing());
+    let checks_before = others();
+    cluster.nodes[1].script.lock().opt_out = Some(opt_out());
     for _ in 0..6 {
-        assert_eq!(check(&cluster.route, LONG).await, Verdict::Listed);
+        assert_eq!(check(&cluster.client, TIMEOUT).await, Verdict::Listed);
     }
-    assert_eq!(others(), met);
+    assert_eq!(others(), checks_before);
 
-    // Without its lease its answer is one of three, and nobody waits for the delay.
-    cluster.nodes[1].script.lock().leads = Some(Leads::WithoutLease);
-    cluster.nodes[1].script.lock().live = None;
+    // Without its lease, the leader is only 1 of 3 replicas. The others are queried without the hedging delay.
+    cluster.nodes[1].script.lock().leadership = Some(Leadership::WithoutLease);
+    cluster.nodes[1].script.lock().opt_out = None;
     for script in [0, 2] {
         let mut script = cluster.nodes[script].script.lock();
-        (script.log, script.live) = (9, Some(listing()));
+        (script.last_index, script.opt_out) = (9, Some(opt_out()));
     }
     for _ in 0..3 {
-        assert_eq!(check(&cluster.route, LONG).await, Verdict::Listed);
+        assert_eq!(check(&cluster.client, TIMEOUT).await, Verdict::Listed);
     }
-    assert!(others() > met);
+    assert!(others() > checks_before);
 }
 
 #[tokio::test]
-async fn a_leader_under_its_lease_that_falls_silent_is_replaced_by_a_majority_of_the_others() {
-    let cluster = Cluster::start().await;
-    cluster.nodes[1].script.lock().leads = Some(Leads::UnderLease);
+async fn falls_back_to_a_majority_when_the_leased_leader_fails() {
+    let cluster = ScriptedCluster::start().await;
+    cluster.nodes[1].script.lock().leadership = Some(Leadership::UnderLease);
     for _ in 0..3 {
-        assert_eq!(check(&cluster.route, LONG).await, Verdict::Clear);
+        assert_eq!(check(&cluster.client, TIMEOUT).await, Verdict::Clear);
     }
-    for manner in [Manner::Hangs, Manner::Refuses, Manner::HasNone(wire::NoAnswer::NotHere)] {
-        cluster.nodes[1].script.lock().manner = manner;
+    for behavior in [Behavior::Hangs, Behavior::Fails, Behavior::NoResult(wire::NoAnswer::NotHere)] {
+        cluster.nodes[1].script.lock().behavior = behavior;
         let started = Instant::now();
-        assert_eq!(check(&cluster.route, LONG).await, Verdict::Clear);
-        assert!(started.elapsed() < LONG / 2);
+        assert_eq!(check(&cluster.client, TIMEOUT).await, Verdict::Clear);
+        assert!(started.elapsed() < TIMEOUT / 2);
     }
 }
 
 #[tokio::test]
 async fn a_replica_that_lags_or_hangs_is_not_waited_for() {
-    let cluster = Cluster::start().await;
-    for manner in [Manner::Lags(LONG), Manner::Hangs] {
-        cluster.nodes[2].script.lock().manner = manner;
+    let cluster = ScriptedCluster::start().await;
+    for behavior in [Behavior::Lags(TIMEOUT), Behavior::Hangs] {
+        cluster.nodes[2].script.lock().behavior = behavior;
         for _ in 0..3 {
             let started = Instant::now();
-            assert_eq!(check(&cluster.route, LONG).await, Verdict::Clear);
-            assert!(started.elapsed() < LONG / 2);
+            assert_eq!(check(&cluster.client, TIMEOUT).await, Verdict::Clear);
+            assert!(started.elapsed() < TIMEOUT / 2);
         }
     }
 }
 
 #[tokio::test]
-async fn a_node_that_is_behind_is_offered_the_catalog_by_one_check_at_a_time() {
-    let cluster = Cluster::start().await;
-    cluster.each(|script| {
+async fn outdated_node_gets_one_catalog_push_at_a_time() {
+    let cluster = ScriptedCluster::start().await;
+    cluster.update_all(|script| {
         script.views = (0, 0);
         script.gossips = false;
     });
     let started = Instant::now();
-    let checks = (0..20).map(|_| check(&cluster.route, Duration::from_millis(200)));
+    let checks = (0..20).map(|_| check(&cluster.client, Duration::from_millis(200)));
     futures::future::join_all(checks).await;
-    // Each is given up after 300 ms, and none begins before.
-    let most = 1 + started.elapsed().as_millis() / 300;
+    // Each push times out after 300 ms, and the next one does not start before that.
+    let max_offers = 1 + started.elapsed().as_millis() / 300;
     let offers: Vec<usize> = cluster.nodes.iter().map(|node| node.script.lock().offers).collect();
     assert!(offers.iter().any(|offers| *offers > 0), "{offers:?}");
-    assert!(offers.iter().all(|offers| *offers as u128 <= most), "{offers:?}");
+    assert!(offers.iter().all(|offers| *offers as u128 <= max_offers), "{offers:?}");
 }
 
 #[tokio::test]
-async fn a_name_that_leads_elsewhere_is_resolved_anew() {
-    let cluster = Cluster::start().await;
-    let replacement = Node::start(2).await;
+async fn reconnects_after_an_address_leads_to_the_wrong_node() {
+    let cluster = ScriptedCluster::start().await;
+    let replacement = ScriptedNode::start(2).await;
     replacement.script.lock().views = (0, cluster.catalog.view_revision);
     cluster.nodes[1].script.lock().id = 4;
-    cluster.nodes[2].script.lock().manner = Manner::Hangs;
-    let verdict = check(&cluster.route, Duration::from_millis(200)).await;
+    cluster.nodes[2].script.lock().behavior = Behavior::Hangs;
+    let verdict = check(&cluster.client, Duration::from_millis(200)).await;
     assert_eq!(verdict, Verdict::Unknown(Cause::Unavailable));
     let addresses = [&cluster.nodes[0], &replacement, &cluster.nodes[2]].map(|node| node.address.as_str());
-    let mut moved = founded(&addresses);
+    let mut moved = bootstrap_catalog(&addresses);
     moved.revision = cluster.catalog.revision + 1;
-    cluster.cache.offer(moved).expect("one cluster");
-    assert_eq!(check(&cluster.route, LONG).await, Verdict::Clear);
+    cluster.cache.offer(moved).expect("the cluster ID matches");
+    assert_eq!(check(&cluster.client, TIMEOUT).await, Verdict::Clear);
 }

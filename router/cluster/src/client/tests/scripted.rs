@@ -1,16 +1,16 @@
-//! Nodes that answer, refuse, hang and lag as they are told: real servers on loopback, with nothing behind them.
+//! Scripted nodes that respond, fail, hang or lag on demand. They are real servers on loopback, without storage.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dnc_core::catalog::{Catalog, Change, Decision, Founding, NodeAddresses, ShardMap};
+use dnc_core::catalog::{BootstrapConfig, Catalog, Change, Decision, NodeAddresses, ShardMap};
 use dnc_core::codec;
 use dnc_core::command::ShardReply;
 use dnc_core::ids::NodeId;
 use dnc_core::registry::{RegistryKind, Settings};
-use dnc_core::verdict::LiveFinding;
-use dnc_meta_client::check_channel::Answering;
+use dnc_core::verdict::OptOutFinding;
+use dnc_meta_client::check_channel::CheckHandler;
 use dnc_meta_client::{CatalogCache, MetaClient, check_channel, nodes};
 use dnc_proto::internal as wire;
 use dnc_proto::internal::node_service_server::{NodeService, NodeServiceServer};
@@ -25,115 +25,115 @@ use tonic::{Request, Response, Status};
 use crate::ClusterClient;
 pub use crate::testing::activate;
 
-/// The cluster of all of them.
-const CLUSTER: u128 = 7;
+const CLUSTER_ID: u128 = 7;
 
-/// How a node meets a check.
+/// How a node handles a check.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum Manner {
-    /// It answers.
+pub enum Behavior {
+    /// Responds normally.
     #[default]
-    Answers,
-    /// It refuses at once.
-    Refuses,
-    /// It says nothing, for good.
+    Responds,
+    /// Returns an error immediately.
+    Fails,
+    /// Never responds.
     Hangs,
-    /// It answers after this time.
+    /// Responds after this delay.
     Lags(Duration),
-    /// It answers that it has no answer.
-    HasNone(wire::NoAnswer),
+    /// Responds that its replica has no result, for this reason.
+    NoResult(wire::NoAnswer),
 }
 
-/// What a node says and does.
+/// A node's scripted behavior and its request counters.
 #[derive(Clone, Debug)]
 pub struct Script {
-    /// Who it is.
+    /// The ID that the node reports.
     pub id: NodeId,
-    /// Whether it looks whom a call is meant for.
-    pub looks: bool,
-    /// How it meets checks.
-    pub manner: Manner,
-    /// The last index of its log.
-    pub log: u64,
-    /// The oldest and the newest view whose versions it has.
+    /// Whether the node rejects requests that are addressed to another node ID.
+    pub verifies_id: bool,
+    /// How the node handles checks.
+    pub behavior: Behavior,
+    /// The last index in the replica's Raft log.
+    pub last_index: u64,
+    /// The oldest and newest view revisions whose list versions the node has.
     pub views: (u64, u64),
-    /// The newest barrier in its log.
+    /// The catalog revision of the newest barrier in the log.
     pub barrier: u64,
-    /// What lists the first number of each question.
-    pub live: Option<LiveFinding>,
-    /// The catalog that it hands out.
+    /// An opt-out to return for the first number of each request.
+    pub opt_out: Option<OptOutFinding>,
+    /// The catalog that the node serves.
     pub catalog: Option<Catalog>,
-    /// Whether it answers those who offer it a catalog or ask for one.
+    /// If false, catalog pushes and pulls hang.
     pub gossips: bool,
-    /// Checks that came.
+    /// The number of checks received.
     pub checks: usize,
-    /// Catalogs that were offered.
+    /// The number of catalog pushes received.
     pub offers: usize,
-    /// Its clock.
+    /// The time that the node reports.
     pub now_ms: u64,
-    /// It takes no writes.
-    pub held: bool,
-    /// It leads, under its lease or not.
-    pub leads: Option<Leads>,
+    /// Whether writes fail as if the disk were full.
+    pub rejects_writes: bool,
+    /// `None` if the node is a follower.
+    pub leadership: Option<Leadership>,
 }
 
-/// How a node leads.
+/// Whether a leader holds its lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Leads {
+pub enum Leadership {
     UnderLease,
     WithoutLease,
 }
 
-/// One of them, as long as it runs.
-pub struct Node {
+/// A running scripted node. Dropping it stops the server.
+pub struct ScriptedNode {
     pub script: Arc<Mutex<Script>>,
     pub address: String,
     _stop: DropGuard,
 }
 
-/// Three of them and a router's way to them.
-pub struct Cluster {
-    pub nodes: Vec<Node>,
+/// Three scripted nodes and a router's client for them.
+pub struct ScriptedCluster {
+    pub nodes: Vec<ScriptedNode>,
     pub catalog: Catalog,
     pub cache: CatalogCache,
-    pub route: ClusterClient,
+    pub client: ClusterClient,
 }
 
 #[derive(Clone)]
 struct Service(Arc<Mutex<Script>>);
 
-// === impl Node ===
+// === impl ScriptedNode ===
 
-impl Node {
-    /// Starts one.
-    pub async fn start(id: NodeId) -> Node {
+impl ScriptedNode {
+    /// Starts a node on a free loopback port.
+    pub async fn start(id: NodeId) -> ScriptedNode {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let address = listener.local_addr().expect("bound").to_string();
         let script = Arc::new(Mutex::new(Script {
             id,
-            looks: true,
-            manner: Manner::Answers,
-            log: 1,
+            verifies_id: true,
+            behavior: Behavior::Responds,
+            last_index: 1,
             views: (0, u64::MAX),
             barrier: 0,
-            live: None,
+            opt_out: None,
             catalog: None,
             gossips: true,
             checks: 0,
             offers: 0,
             now_ms: 0,
-            held: false,
-            leads: None,
+            rejects_writes: false,
+            leadership: None,
         }));
         let stop = CancellationToken::new();
         let service = Service(Arc::clone(&script));
-        let (connections, channels) = check_channel::incoming(listener, Tls::clear(), service.clone(), stop.clone());
+        let (connections, channels) =
+            check_channel::incoming(listener, Tls::plaintext(), service.clone(), stop.clone());
         let server = tonic::transport::Server::builder()
             .add_service(NodeServiceServer::new(service))
             .serve_with_incoming_shutdown(connections, stop.clone().cancelled_owned());
         tokio::spawn(server);
         tokio::spawn(channels);
-        Node { script, address, _stop: stop.drop_guard() }
+        ScriptedNode { script, address, _stop: stop.drop_guard() }
     }
 
     pub fn checks(&self) -> usize {
@@ -141,68 +141,78 @@ impl Node {
     }
 }
 
-// === impl Cluster ===
+// === impl ScriptedCluster ===
 
-impl Cluster {
-    /// One shard on three nodes, under a federal list of today that covers everything and lists nothing.
-    pub async fn start() -> Cluster {
-        Cluster::hedging_after(Duration::from_millis(15)).await
+impl ScriptedCluster {
+    /// Starts 1 shard on 3 nodes, with an empty federal list that is dated today and covers all area codes.
+    pub async fn start() -> ScriptedCluster {
+        ScriptedCluster::with_hedge_delay(Duration::from_millis(15)).await
     }
 
-    /// The same, with another delay before a further replica is asked.
-    pub async fn hedging_after(hedge: Duration) -> Cluster {
-        let nodes = vec![Node::start(1).await, Node::start(2).await, Node::start(3).await];
+    /// Like [`Self::start`], with a custom hedging delay.
+    pub async fn with_hedge_delay(hedge: Duration) -> ScriptedCluster {
+        let nodes = vec![ScriptedNode::start(1).await, ScriptedNode::start(2).await, ScriptedNode::start(3).await];
         let addresses: Vec<&str> = nodes.iter().map(|node| node.address.as_str()).collect();
-        let catalog = founded(&addresses);
+        let catalog = bootstrap_catalog(&addresses);
         for node in &nodes {
             node.script.lock().views = (0, catalog.view_revision);
         }
         let cache = CatalogCache::new();
-        cache.offer(catalog.clone()).expect("one cluster");
-        let world = Environment { dial: nodes::tcp(&Tls::clear()), now: || Some(dnc_clock::now()) };
-        let route =
-            ShardClient::within(world, MetaClient::new(Vec::new()), cache.clone(), ReadPolicy { hedge, leases: true })
-                .into();
-        Cluster { nodes, catalog, cache, route }
+        cache.offer(catalog.clone()).expect("the cluster ID matches");
+        let env = Environment { dial: nodes::tcp(&Tls::plaintext()), now: || Some(dnc_clock::now()) };
+        let client = ShardClient::with_environment(
+            env,
+            MetaClient::new(Vec::new()),
+            cache.clone(),
+            ReadPolicy { hedge, leases: true },
+        )
+        .into();
+        ScriptedCluster { nodes, catalog, cache, client }
     }
 
-    /// Changes what all nodes are told.
-    pub fn each(&self, change: impl Fn(&mut Script)) {
+    /// Applies `change` to every node's script.
+    pub fn update_all(&self, change: impl Fn(&mut Script)) {
         self.nodes.iter().for_each(|node| change(&mut node.script.lock()));
     }
 
     pub fn checks(&self) -> usize {
-        self.nodes.iter().map(Node::checks).sum()
+        self.nodes.iter().map(ScriptedNode::checks).sum()
     }
 }
 
-/// A catalog of three nodes at these addresses.
-pub fn founded(addresses: &[&str]) -> Catalog {
+/// Builds the catalog of a cluster with 3 nodes at these addresses.
+pub fn bootstrap_catalog(addresses: &[&str]) -> Catalog {
     let mut catalog = Catalog::default();
-    change(
+    apply_change(
         &mut catalog,
-        Change::Found(Founding { cluster: CLUSTER, log_key: [0; 32], shards: 1, replication: 3, initial_nodes: 3 }),
+        Change::Bootstrap(BootstrapConfig {
+            cluster: CLUSTER_ID,
+            log_key: [0; 32],
+            shards: 1,
+            replication: 3,
+            initial_nodes: 3,
+        }),
     );
     for (incarnation, address) in (1..).zip(addresses) {
         let addresses = NodeAddresses { service: (*address).into(), raft: format!("raft-{incarnation}:1") };
-        change(
+        apply_change(
             &mut catalog,
-            Change::RegisterNode { incarnation, addresses, zone: String::new(), runs: Default::default() },
+            Change::RegisterNode { incarnation, addresses, zone: String::new(), release: Default::default() },
         );
     }
-    change(&mut catalog, Change::PlaceShards(ShardMap { replicas: vec![vec![1, 2, 3]] }));
+    apply_change(&mut catalog, Change::PlaceShards(ShardMap { replicas: vec![vec![1, 2, 3]] }));
     let federal = dnc_core::catalog::NewRegistry {
         settings: Settings::default(),
         ..dnc_core::catalog::NewRegistry::named("federal", RegistryKind::Federal)
     };
-    change(&mut catalog, Change::CreateRegistry(federal));
+    apply_change(&mut catalog, Change::CreateRegistry(federal));
     let internal = dnc_core::catalog::NewRegistry::named("internal", RegistryKind::Internal);
-    change(&mut catalog, Change::CreateRegistry(internal));
+    apply_change(&mut catalog, Change::CreateRegistry(internal));
     activate(&mut catalog);
     catalog
 }
 
-fn change(catalog: &mut Catalog, change: Change) -> Decision {
+fn apply_change(catalog: &mut Catalog, change: Change) -> Decision {
     let decision = catalog.apply(change);
     assert!(!matches!(decision, Decision::Refused(_)), "{decision:?}");
     decision
@@ -214,11 +224,11 @@ impl Service {
     #[allow(clippy::result_large_err)] // tonic's own error type.
     fn admit<T>(&self, request: &Request<T>) -> Result<Script, Status> {
         let script = self.0.lock().clone();
-        let said = |key| request.metadata().get(key).and_then(|value| value.to_str().ok()).unwrap_or_default();
-        if said(CLUSTER_KEY) != format!("{CLUSTER:032x}") {
+        let header = |key| request.metadata().get(key).and_then(|value| value.to_str().ok()).unwrap_or_default();
+        if header(CLUSTER_KEY) != format!("{CLUSTER_ID:032x}") {
             return Err(Status::failed_precondition("another cluster"));
         }
-        if script.looks && said(NODE_KEY) != script.id.to_string() {
+        if script.verifies_id && header(NODE_KEY) != script.id.to_string() {
             return Err(Status::failed_precondition("another node"));
         }
         Ok(script)
@@ -226,59 +236,59 @@ impl Service {
 }
 
 impl Script {
-    fn answer(&self, shard: u32, view: u64) -> wire::ShardAnswer {
-        if let Manner::HasNone(why) = self.manner {
-            return wire::ShardAnswer { shard, no_answer: why.into(), ..Default::default() };
+    fn shard_result(&self, shard: u32, view: u64) -> wire::ShardAnswer {
+        if let Behavior::NoResult(reason) = self.behavior {
+            return wire::ShardAnswer { shard, no_answer: reason.into(), ..Default::default() };
         }
-        let at = |index| Some(wire::LogPosition { term: 1, index });
-        let live = self.live.iter().map(|finding| wire::LiveHit { at: 0, finding: codec::encode(finding) });
+        let position = |index| Some(wire::LogPosition { term: 1, index });
+        let opt_out = self.opt_out.iter().map(|finding| wire::LiveHit { at: 0, finding: codec::encode(finding) });
         wire::ShardAnswer {
             shard,
             standing: Some(wire::Standing {
-                last: at(self.log),
-                applied: at(self.log),
-                membership_at: at(0),
+                last: position(self.last_index),
+                applied: position(self.last_index),
+                membership_at: position(0),
                 membership: vec![wire::VoterSet { nodes: BTreeSet::from([1, 2, 3]).into_iter().collect() }],
                 barrier: self.barrier,
-                leader: self.leads.map_or(0, |_| self.id),
-                leased: self.leads == Some(Leads::UnderLease),
+                leader: self.leadership.map_or(0, |_| self.id),
+                leased: self.leadership == Some(Leadership::UnderLease),
                 generation: 0,
             }),
             has_view: (self.views.0..=self.views.1).contains(&view),
-            live_hits: live.collect(),
+            live_hits: opt_out.collect(),
             ..Default::default()
         }
     }
 }
 
-impl Answering for Service {
+impl CheckHandler for Service {
     fn admit(&self, cluster: u128, node: NodeId) -> Result<(), Status> {
         let script = self.0.lock();
         match (cluster, node) {
-            (CLUSTER, node) if !script.looks || node == script.id => Ok(()),
-            (CLUSTER, _) => Err(Status::failed_precondition("another node")),
+            (CLUSTER_ID, node) if !script.verifies_id || node == script.id => Ok(()),
+            (CLUSTER_ID, _) => Err(Status::failed_precondition("another node")),
             _ => Err(Status::failed_precondition("another cluster")),
         }
     }
 
-    async fn answer(&self, question: wire::NodeCheckRequest) -> Result<wire::NodeCheckResponse, Status> {
+    async fn handle_check(&self, request: wire::NodeCheckRequest) -> Result<wire::NodeCheckResponse, Status> {
         let script = {
             let mut script = self.0.lock();
             script.checks += 1;
             script.clone()
         };
-        match &script.manner {
-            Manner::Refuses => return Err(Status::unavailable("not now")),
-            Manner::Hangs => std::future::pending().await,
-            Manner::Lags(time) => tokio::time::sleep(*time).await,
-            Manner::Answers | Manner::HasNone(_) => {}
+        match &script.behavior {
+            Behavior::Fails => return Err(Status::unavailable("not now")),
+            Behavior::Hangs => std::future::pending().await,
+            Behavior::Lags(time) => tokio::time::sleep(*time).await,
+            Behavior::Responds | Behavior::NoResult(_) => {}
         }
-        if question.count() > wire::NodeCheckRequest::MAX_NUMBERS {
+        if request.count() > wire::NodeCheckRequest::MAX_NUMBERS {
             return Err(Status::invalid_argument("too many numbers"));
         }
         Ok(wire::NodeCheckResponse {
             plain: vec![0],
-            answers: question.shards.iter().map(|shard| script.answer(*shard, question.view)).collect(),
+            answers: request.shards.iter().map(|shard| script.shard_result(*shard, request.view)).collect(),
             view: script.views.1,
             node: script.id,
             ..wire::NodeCheckResponse::default()
@@ -297,7 +307,7 @@ impl NodeService for Service {
         request: Request<wire::ShardWriteRequest>,
     ) -> Result<Response<wire::ShardWriteResponse>, Status> {
         let script = self.admit(&request)?;
-        if script.held {
+        if script.rejects_writes {
             return Err(Status::resource_exhausted("its disk is full"));
         }
         let reply = wire::shard_write_response::Outcome::Reply(codec::encode(&ShardReply::Done));

@@ -1,21 +1,21 @@
-//! `CheckStream`: answers in request order, with a window of numbers being checked at once.
+//! `CheckStream`: checks a window of numbers concurrently, and responds in request order.
 //!
-//! What makes it fast is that numbers that wait together are judged together: whatever has arrived
-//! while others are being judged goes down as one batch, and comes back as one. So it is read and written
-//! here ([`requests`], [`answers`]), and not message by message by the general server.
+//! Its speed comes from batching: the requests that arrive while others are being evaluated are evaluated as one batch,
+//! and their responses are sent together. For that reason this module decodes and encodes the stream itself
+//! ([`requests`], [`responses`]), instead of using the general server, which handles one message at a time.
 
-mod answers;
-mod judge;
+mod evaluate;
 mod requests;
+mod responses;
 #[cfg(test)]
 mod tests;
 
 use std::error::Error;
 use std::sync::Arc;
 
-use dnc_api::grpc::coded;
+use dnc_api::grpc::status_with_reason;
 use dnc_diagnostic::reason;
-use dnc_meta_client::trace::Parent;
+use dnc_meta_client::trace::RemoteParent;
 use dnc_pipeline::{Rejection, Ticket};
 use futures::stream::FuturesOrdered;
 use futures::{FutureExt, Stream, StreamExt};
@@ -28,65 +28,69 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::metadata::GRPC_CONTENT_TYPE;
 
-use self::answers::{Answers, Batch};
-use self::judge::{by_call, judge};
-pub use self::requests::MAX_REQUEST;
+use self::evaluate::{evaluate, split_by_call_details};
+pub use self::requests::MAX_MESSAGE_BYTES;
 use self::requests::Requests;
+use self::responses::{Batch, ResponseBody};
 use super::status;
 use crate::State;
-use crate::serve::STREAM_BYTES;
+use crate::serve::STREAM_WINDOW_BYTES;
 
-/// Numbers of one stream that are being checked at once.
+/// The maximum count of numbers in flight on one stream.
 const STREAM_WINDOW: usize = 256;
 
 /// The method's name.
 pub const METHOD: &str = "/CheckStream";
 
-/// The header that says how messages are compressed, and the one that says how they may be.
+/// The headers for the compression in use and for the supported compressions.
 const ENCODING: &str = "grpc-encoding";
 const ACCEPT_ENCODING: &str = "grpc-accept-encoding";
-/// Not at all.
+/// No compression.
 const IDENTITY: &str = "identity";
 
-/// Answers a call.
-pub fn serve<B>(state: &State, ticket: &Ticket, request: Request<B>, parent: Parent) -> Response<Body>
+/// Handles a `CheckStream` call.
+pub fn serve<B>(state: &State, ticket: &Ticket, request: Request<B>, parent: RemoteParent) -> Response<Body>
 where
     B: body::Body<Data = Bytes, Error: Into<Box<dyn Error + Send + Sync>>> + Send + Unpin + 'static,
 {
     let (head, body) = request.into_parts();
     if head.headers.get(ENCODING).is_some_and(|encoding| encoding != IDENTITY) {
-        let mut refused =
-            coded(Status::unimplemented("compressed messages are not supported"), reason!("unsupported_encoding"))
-                .into_http();
-        refused.headers_mut().insert(ACCEPT_ENCODING, HeaderValue::from_static(IDENTITY));
-        return refused;
+        let mut rejection = status_with_reason(
+            Status::unimplemented("compressed messages are not supported"),
+            reason!("unsupported_encoding"),
+        )
+        .into_http();
+        rejection.headers_mut().insert(ACCEPT_ENCODING, HeaderValue::from_static(IDENTITY));
+        return rejection;
     }
-    if let Err(why) = ticket.tenant() {
-        return status(&why).into_http();
+    if let Err(error) = ticket.tenant() {
+        return status(&error).into_http();
     }
     let mut response =
-        Response::new(Body::new(answers(ticket.clone(), state.stop.clone(), Requests::new(body), parent)));
+        Response::new(Body::new(spawn_responder(ticket.clone(), state.stop.clone(), Requests::new(body), parent)));
     response.headers_mut().insert(CONTENT_TYPE, GRPC_CONTENT_TYPE);
     response
 }
 
-/// Answers the requests of a stream, in their order, until it ends, the caller leaves or the router stops.
-fn answers(
+/// Spawns a task that responds to the requests in order, until the stream ends, the client disconnects or the router
+/// stops.
+fn spawn_responder(
     ticket: Ticket,
     stop: CancellationToken,
     requests: impl Stream<Item = Result<requests::Request, Status>> + Send + Unpin + 'static,
-    parent: Parent,
-) -> Answers {
-    // Each batch holds room for one answer at least, so there are never more of them; and one place for how the stream ends.
+    parent: RemoteParent,
+) -> ResponseBody {
+    // Each batch holds at least 1 window permit, so there are at most `STREAM_WINDOW` batches. The extra slot is for
+    // the final status.
     let (sender, batches) = mpsc::channel(STREAM_WINDOW + 1);
-    tokio::spawn(parent.around(async move {
-        let gone = sender.clone();
+    tokio::spawn(parent.scope(async move {
+        let close_watcher = sender.clone();
         tokio::select! {
             () = pump(ticket, stop, requests, sender) => {}
-            () = gone.closed() => {}
+            () = close_watcher.closed() => {}
         }
     }));
-    Answers::new(batches)
+    ResponseBody::new(batches)
 }
 
 async fn pump(
@@ -95,70 +99,72 @@ async fn pump(
     mut requests: impl Stream<Item = Result<requests::Request, Status>> + Send + Unpin,
     sender: mpsc::Sender<Result<Batch, Status>>,
 ) {
-    // Of what is being judged and of what has not left yet: a caller that reads slowly is not worked for beyond it.
-    // How many batches that makes is not limited: one or two at a time, so that they grow, are not faster.
+    // The window counts numbers that are being evaluated or not yet sent, which bounds the work done for a slow reader.
+    // The count of batches is not limited: allowing only 1 or 2 at a time, to make them larger, is no faster.
     let window = Arc::new(Semaphore::new(STREAM_WINDOW));
     let mut pending = FuturesOrdered::new();
     let mut end: Option<Result<(), Status>> = None;
     loop {
-        // Looked at once: the window may get room between two looks, and then nothing would be waited for.
-        let has_room = window.available_permits() > 0;
+        // Read this only once. If permits were released between 2 reads, both `select!` branches that depend on it
+        // would be disabled.
+        let has_capacity = window.available_permits() > 0;
         // While the stream is not read, the HTTP/2 server buffers what the client sends.
-        if !has_room && end.is_none() {
-            end = ticket.reserve_memory(STREAM_BYTES as usize).err().map(|why| Err(status(&why)));
+        if !has_capacity && end.is_none() {
+            end = ticket.reserve_memory(STREAM_WINDOW_BYTES as usize).err().map(|error| Err(status(&error)));
         }
         tokio::select! {
-            // Answers first: what is done leaves before more is taken in.
+            // Send finished responses before reading more requests.
             biased;
             Some(batch) = pending.next() => {
-                let batch = Result::<Batch, Rejection>::map_err(batch, |why| status(&why));
+                let batch = Result::<Batch, Rejection>::map_err(batch, |error| status(&error));
                 let is_rejected = batch.is_err();
                 if sender.send(batch).await.is_err() || is_rejected {
                     return;
                 }
             }
-            first = requests.next(), if end.is_none() && has_room => {
+            first = requests.next(), if end.is_none() && has_capacity => {
                 let mut batch = Vec::new();
-                end = gather(first, &mut requests, &mut batch, window.available_permits());
-                // Numbers of one batch are judged for one call's brand and campaign.
-                for batch in by_call(batch) {
-                    let room = u32::try_from(batch.len()).ok().and_then(|n| window.clone().try_acquire_many_owned(n).ok());
-                    let room = room.expect("no more is gathered than has room, and nobody else takes any");
-                    let judged = judge(&ticket, batch);
-                    pending.push_back(judged.map(|answers| Ok(Batch { answers: answers?, room })));
+                end = fill_batch(first, &mut requests, &mut batch, window.available_permits());
+                // A batch is evaluated for a single brand and campaign.
+                for batch in split_by_call_details(batch) {
+                    let permits = u32::try_from(batch.len()).ok().and_then(|n| window.clone().try_acquire_many_owned(n).ok());
+                    let permits = permits.expect("the batch fits the window, and only this task takes permits");
+                    let evaluation = evaluate(&ticket, batch);
+                    pending.push_back(evaluation.map(|responses| Ok(Batch { responses: responses?, permits })));
                 }
             }
-            _ = window.acquire(), if end.is_none() && !has_room => {}
+            _ = window.acquire(), if end.is_none() && !has_capacity => {}
             () = stop.cancelled(), if end.is_none() => {
-                end = Some(Err(coded(Status::unavailable("this router is shutting down"), reason!("shutting_down"))));
+                end = Some(Err(status_with_reason(Status::unavailable("this router is shutting down"), reason!("shutting_down"))));
             }
             else => break,
         }
     }
     let end = end.and_then(Result::err).unwrap_or_else(|| Status::ok(""));
-    // The caller may have left; then nobody misses it.
+    // The client may have disconnected.
     let _ = sender.send(Err(end)).await;
 }
 
-/// Takes a request and all that have arrived behind it, as many as fit; says if and how the stream ended.
-fn gather(
+/// Adds `first` and any requests that are already available to `batch`, up to `capacity`. Returns the stream's result
+/// if it has ended.
+fn fill_batch(
     first: Option<Result<requests::Request, Status>>,
     requests: &mut (impl Stream<Item = Result<requests::Request, Status>> + Unpin),
     batch: &mut Vec<requests::Request>,
-    room: usize,
+    capacity: usize,
 ) -> Option<Result<(), Status>> {
     let mut next = first;
     loop {
         match next {
             None => return Some(Ok(())),
-            Some(Err(why)) => return Some(Err(why)),
+            Some(Err(error)) => return Some(Err(error)),
             Some(Ok(request)) => batch.push(request),
         }
-        if batch.len() == room {
+        if batch.len() == capacity {
             return None;
         }
         match requests.next().now_or_never() {
-            Some(arrived) => next = arrived,
+            Some(available) => next = available,
             None => return None,
         }
     }

@@ -1,17 +1,17 @@
-//! The requests of a stream, as they arrive.
+//! Decodes the requests of a `CheckStream` call as they arrive.
 //!
-//! They are read where they lie: most take some twenty bytes and say nothing but a number, so whatever is done for each of them
-//! by itself costs more than looking the number up.
+//! Requests are parsed in place. Most are about 20 bytes and contain only a number, so any per-request overhead costs
+//! more than the lookup itself.
 
 use std::error::Error;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
-use dnc_core::failure::Invalid;
+use dnc_core::failure::InvalidField;
 use dnc_core::number::{NumberError, PhoneNumber};
 use dnc_core::policy::CallOptions;
 use dnc_proto::v1;
-use dnc_shortcut::framing::{self, BadMessage, PREFIX};
+use dnc_shortcut::framing::{self, MessageError, PREFIX_LEN};
 use futures::Stream;
 use hyper::body::{Body, Buf, Bytes};
 use prost::Message;
@@ -20,50 +20,50 @@ use tonic::Status;
 
 use crate::grpc::status;
 
-/// The longest request that is read, in bytes. A longer one ends the stream, which a text that is no number should not do: so this is
-/// far longer than any that makes sense.
-pub const MAX_REQUEST: usize = 1 << 20;
-/// So much is kept of a text, in bytes: more than any may have, and than comes back with an error.
-const MAX_KEPT: usize = 1_024;
+/// A longer request ends the stream. An invalid number should only fail its own request, so this limit is far above any
+/// reasonable size.
+pub const MAX_MESSAGE_BYTES: usize = 1 << 20;
+/// String fields are truncated to this length, which exceeds both every field's limit and the part that an error
+/// echoes.
+const MAX_FIELD_BYTES: usize = 1_024;
 
-/// A request.
+/// A decoded `CheckRequest`.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Request {
-    /// The number that is asked about.
+    /// The number to check.
     pub number: Result<PhoneNumber, NumberError>,
-    options: Option<Box<Result<CallOptions, Invalid>>>,
-    /// All that was sent, if that is more than a number.
+    options: Option<Box<Result<CallOptions, InvalidField>>>,
+    /// The full message, or `None` if it contained only a valid number.
     message: Option<Box<v1::CheckRequest>>,
 }
 
-/// The requests that a body holds.
+/// The stream of requests in an HTTP body.
 pub(super) struct Requests<B> {
     body: B,
-    /// What has arrived, and was not read yet.
-    arrived: Bytes,
+    /// Bytes that were received and not yet decoded.
+    buffer: Bytes,
 }
 
 // === impl Request ===
 
 impl Request {
-    /// Reads a message.
-    fn read(message: &[u8]) -> Result<Self, BadMessage> {
-        if let Some(number) = only_number(message) {
+    fn decode(message: &[u8]) -> Result<Self, MessageError> {
+        if let Some(number) = parse_number_only(message) {
             return Ok(Self { number: Ok(number), options: None, message: None });
         }
-        v1::CheckRequest::decode(message).map(Self::from).map_err(|_| BadMessage::Malformed)
+        v1::CheckRequest::decode(message).map(Self::from).map_err(|_| MessageError::Malformed)
     }
 
     /// The options that came with the number.
     #[inline]
-    pub fn options(&self) -> Result<CallOptions, &Invalid> {
+    pub fn options(&self) -> Result<CallOptions, &InvalidField> {
         self.options.as_deref().map_or(Ok(CallOptions::default()), |options| options.as_ref().copied())
     }
 
-    /// One of the texts that came with the number.
+    /// A string field of the message; empty if the message contained only a number.
     #[inline]
-    pub fn text(&self, of: impl Fn(&v1::CheckRequest) -> &String) -> &str {
-        self.message.as_deref().map_or("", |message| of(message))
+    pub fn text(&self, field: impl Fn(&v1::CheckRequest) -> &String) -> &str {
+        self.message.as_deref().map_or("", |message| field(message))
     }
 }
 
@@ -72,57 +72,58 @@ impl From<v1::CheckRequest> for Request {
         let number = PhoneNumber::parse(&message.phone_number);
         let v1::CheckRequest { phone_number, correlation_id, call_id, checked_by, brand, campaign, options } =
             &mut message;
-        [phone_number, correlation_id, call_id, checked_by, brand, campaign].into_iter().for_each(shorten);
-        let options = options.take().map(|options| Box::new(dnc_read::policy::options(&options)));
+        [phone_number, correlation_id, call_id, checked_by, brand, campaign].into_iter().for_each(truncate_field);
+        let options = options.take().map(|options| Box::new(dnc_read::policy::parse_options(&options)));
         Self { number, options, message: Some(Box::new(message)) }
     }
 }
 
-/// Forgets the end of a text that is refused for its length: a window of such requests would take hundreds of megabytes.
-fn shorten(text: &mut String) {
-    if text.len() > MAX_KEPT {
-        text.truncate(text.floor_char_boundary(MAX_KEPT));
+/// Truncates a field that will be rejected as too long anyway. Otherwise, a window of such requests would take hundreds
+/// of megabytes.
+fn truncate_field(text: &mut String) {
+    if text.len() > MAX_FIELD_BYTES {
+        text.truncate(text.floor_char_boundary(MAX_FIELD_BYTES));
         text.shrink_to_fit();
     }
 }
 
-/// The number, if the message is the field of one that can be read and nothing else.
-fn only_number(message: &[u8]) -> Option<PhoneNumber> {
-    /// Key of the number's field, which is a text.
-    const NUMBER: u8 = 1 << 3 | 2;
+/// The fast path: returns the number if the message consists of only a valid `phone_number` field.
+fn parse_number_only(message: &[u8]) -> Option<PhoneNumber> {
+    /// The Protobuf key of `phone_number`: field 1, length-delimited.
+    const PHONE_NUMBER_KEY: u8 = 1 << 3 | 2;
     match message {
-        // No length above 127 takes one byte.
-        [NUMBER, length @ ..=0x7f, text @ ..] if text.len() == usize::from(*length) => {
+        // Only lengths up to 127 encode in 1 byte.
+        [PHONE_NUMBER_KEY, length @ ..=0x7f, text @ ..] if text.len() == usize::from(*length) => {
             PhoneNumber::parse_nanp_e164(text).or_else(|| PhoneNumber::parse(std::str::from_utf8(text).ok()?).ok())
         }
         _ => None,
     }
 }
 
-/// Puts what arrives behind what is there, which is not copied again for each piece of a long message.
-fn join(before: Bytes, more: Bytes) -> Bytes {
-    if before.is_empty() {
-        return more;
+/// Appends `chunk`, reusing the buffer so that a long message is not copied again for every chunk.
+fn append(buffered: Bytes, chunk: Bytes) -> Bytes {
+    if buffered.is_empty() {
+        return chunk;
     }
-    let mut both = before.try_into_mut().unwrap_or_else(|shared| BytesMut::from(&*shared));
-    both.extend_from_slice(&more);
-    both.freeze()
+    let mut combined = buffered.try_into_mut().unwrap_or_else(|shared| BytesMut::from(&*shared));
+    combined.extend_from_slice(&chunk);
+    combined.freeze()
 }
 
 // === impl Requests ===
 
 impl<B> Requests<B> {
-    /// Reads them from this body.
+    /// Decodes requests from `body`.
     pub fn new(body: B) -> Self {
-        Self { body, arrived: Bytes::new() }
+        Self { body, buffer: Bytes::new() }
     }
 
-    /// The next one that has arrived.
-    fn take(&mut self) -> Result<Request, BadMessage> {
-        let message = framing::first(&self.arrived, MAX_REQUEST)?;
-        let request = Request::read(message);
-        let read = PREFIX + message.len();
-        self.arrived.advance(read);
+    /// Decodes the next request in the buffer.
+    fn decode_next(&mut self) -> Result<Request, MessageError> {
+        let message = framing::first_message(&self.buffer, MAX_MESSAGE_BYTES)?;
+        let request = Request::decode(message);
+        let consumed = PREFIX_LEN + message.len();
+        self.buffer.advance(consumed);
         request
     }
 }
@@ -135,21 +136,21 @@ where
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         loop {
-            match self.take() {
-                Err(BadMessage::Missing) => {}
-                taken => return Poll::Ready(Some(taken.map_err(|why| status(&why)))),
+            match self.decode_next() {
+                Err(MessageError::Missing) => {}
+                decoded => return Poll::Ready(Some(decoded.map_err(|error| status(&error)))),
             }
             match ready!(Pin::new(&mut self.body).poll_frame(context)) {
                 Some(Ok(frame)) => {
-                    // A caller's trailers mean nothing.
-                    let Ok(more) = frame.into_data() else { continue };
-                    self.arrived = join(std::mem::take(&mut self.arrived), more);
+                    // Client trailers are ignored.
+                    let Ok(chunk) = frame.into_data() else { continue };
+                    self.buffer = append(std::mem::take(&mut self.buffer), chunk);
                 }
-                Some(Err(why)) => return Poll::Ready(Some(Err(Status::from_error(why.into())))),
-                None if self.arrived.is_empty() => return Poll::Ready(None),
+                Some(Err(error)) => return Poll::Ready(Some(Err(Status::from_error(error.into())))),
+                None if self.buffer.is_empty() => return Poll::Ready(None),
                 None => {
-                    self.arrived.clear();
-                    return Poll::Ready(Some(Err(status(&BadMessage::Missing))));
+                    self.buffer.clear();
+                    return Poll::Ready(Some(Err(status(&MessageError::Missing))));
                 }
             }
         }
@@ -167,35 +168,35 @@ mod tests {
 
     use super::*;
 
-    /// A body that arrives in these pieces.
-    struct Pieces<I>(I);
+    /// A body that yields these chunks.
+    struct ChunkedBody<I>(I);
 
-    impl<I: Iterator<Item = Bytes> + Unpin> Body for Pieces<I> {
+    impl<I: Iterator<Item = Bytes> + Unpin> Body for ChunkedBody<I> {
         type Data = Bytes;
         type Error = Infallible;
 
         fn poll_frame(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-            Poll::Ready(self.0.next().map(|piece| Ok(Frame::data(piece))))
+            Poll::Ready(self.0.next().map(|chunk| Ok(Frame::data(chunk))))
         }
     }
 
-    fn wire(messages: &[v1::CheckRequest]) -> Vec<u8> {
+    fn encode_all(messages: &[v1::CheckRequest]) -> Vec<u8> {
         let mut wire = Vec::new();
-        messages.iter().for_each(|message| framing::put(&mut wire, |wire| message.encode_raw(wire)));
+        messages.iter().for_each(|message| framing::write_message(&mut wire, |wire| message.encode_raw(wire)));
         wire
     }
 
-    fn read(wire: &[u8], piece: usize) -> Vec<Result<Request, Code>> {
-        let pieces = Pieces(wire.chunks(piece).map(Bytes::copy_from_slice));
-        let requests = Requests::new(pieces).map(|request| request.map_err(|why| why.code()));
-        // After an error nobody reads on.
+    fn decode_all(wire: &[u8], chunk_size: usize) -> Vec<Result<Request, Code>> {
+        let body = ChunkedBody(wire.chunks(chunk_size).map(Bytes::copy_from_slice));
+        let requests = Requests::new(body).map(|request| request.map_err(|error| error.code()));
+        // Like the server, stop after the first error.
         let mut has_ended = false;
         let until_error = requests.take_while(|r| std::future::ready(!std::mem::replace(&mut has_ended, r.is_err())));
         futures::executor::block_on_stream(Box::pin(until_error.chain(stream::empty()))).collect()
     }
 
     #[test]
-    fn requests_are_read_however_they_arrive() {
+    fn requests_decode_with_any_chunk_size() {
         let plain = |text: &str| v1::CheckRequest { phone_number: text.into(), ..v1::CheckRequest::default() };
         let long = "9".repeat(70_000);
         let sent = [
@@ -206,34 +207,35 @@ mod tests {
             plain(&long),
             plain(""),
         ];
-        let wire = wire(&sent);
-        for piece in [1, 7, 64, 16_384, wire.len()] {
-            let read: Vec<Request> = read(&wire, piece).into_iter().collect::<Result<_, _>>().expect("whole");
-            let numbers: Vec<_> = read.iter().map(|request| request.number).collect();
+        let wire = encode_all(&sent);
+        for chunk_size in [1, 7, 64, 16_384, wire.len()] {
+            let decoded: Vec<Request> =
+                decode_all(&wire, chunk_size).into_iter().collect::<Result<_, _>>().expect("valid requests");
+            let numbers: Vec<_> = decoded.iter().map(|request| request.number).collect();
             let expected: Vec<_> = sent.iter().map(|request| PhoneNumber::parse(&request.phone_number)).collect();
-            assert_eq!(numbers, expected, "{piece}");
-            assert_eq!(read[0], Request { number: Ok(number("2015550100")), options: None, message: None });
-            assert_eq!(read[2].text(|message| &message.correlation_id), "c");
-            assert_eq!(read[3].text(|message| &message.phone_number), "nonsense");
-            assert_eq!(read[4].text(|message| &message.phone_number), &long[..MAX_KEPT]);
+            assert_eq!(numbers, expected, "{chunk_size}");
+            assert_eq!(decoded[0], Request { number: Ok(number("2015550100")), options: None, message: None });
+            assert_eq!(decoded[2].text(|message| &message.correlation_id), "c");
+            assert_eq!(decoded[3].text(|message| &message.phone_number), "nonsense");
+            assert_eq!(decoded[4].text(|message| &message.phone_number), &long[..MAX_FIELD_BYTES]);
         }
     }
 
     #[test]
-    fn what_is_no_request_ends_the_stream_behind_those_before_it() {
-        let good = wire(&[v1::CheckRequest { phone_number: "2015550100".into(), ..v1::CheckRequest::default() }]);
-        let (malformed, compressed, cut) = ([0, 0, 0, 0, 1, 0xff], [1, 0, 0, 0, 0], [0, 0, 0, 0, 9, 1]);
+    fn invalid_message_ends_the_stream_after_earlier_requests() {
+        let good = encode_all(&[v1::CheckRequest { phone_number: "2015550100".into(), ..v1::CheckRequest::default() }]);
+        let (malformed, compressed, truncated) = ([0, 0, 0, 0, 1, 0xff], [1, 0, 0, 0, 0], [0, 0, 0, 0, 9, 1]);
         let too_long = [0, 0, 0x10, 0, 1];
         for (bad, code) in [
             (&malformed[..], Code::InvalidArgument),
             (&compressed, Code::Internal),
-            (&cut, Code::InvalidArgument),
+            (&truncated, Code::InvalidArgument),
             (&too_long, Code::InvalidArgument),
         ] {
-            let read = read(&[&good[..], bad].concat(), 4);
-            assert_eq!(read.len(), 2);
-            assert!(read[0].is_ok());
-            assert_eq!(read[1], Err(code));
+            let decoded = decode_all(&[&good[..], bad].concat(), 4);
+            assert_eq!(decoded.len(), 2);
+            assert!(decoded[0].is_ok());
+            assert_eq!(decoded[1], Err(code));
         }
     }
 }

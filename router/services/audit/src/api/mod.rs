@@ -34,6 +34,6 @@ impl Service for AuditApi {
     }
 
     fn tasks(&self, _: &Context) -> Vec<Task> {
-        vec![Box::pin(self.audit.clone().keep_archiving())]
+        vec![Box::pin(self.audit.clone().run_archiver())]
     }
 }

@@ -24,7 +24,7 @@ impl AuditApi {
         tenant: TenantId,
         request: v1::SearchAuditRequest,
     ) -> Result<v1::SearchAuditResponse> {
-        Ok(self.audit.search(Reader::of(tenant, &call.principal()?), request).await?)
+        Ok(self.audit.search(Reader::new(tenant, &call.principal()?), request).await?)
     }
 
     pub(crate) async fn prove_record(
@@ -33,7 +33,7 @@ impl AuditApi {
         tenant: TenantId,
         request: v1::ProveRecordRequest,
     ) -> Result<v1::ProveRecordResponse> {
-        Ok(self.audit.prove(Reader::of(tenant, &call.principal()?), request).await?)
+        Ok(self.audit.prove(Reader::new(tenant, &call.principal()?), request).await?)
     }
 
     pub(crate) async fn index_audit(&self, _: &Call, _: v1::IndexAuditRequest) -> Result<v1::AuditIndex> {
@@ -68,13 +68,13 @@ impl AuditApi {
         tenant: TenantId,
         request: v1::ExportAuditRequest,
     ) -> Result<Responses<v1::ExportAuditResponse>> {
-        let (format, reader) = (request.format.parse()?, Reader::of(tenant, &call.principal()?));
+        let (format, reader) = (request.format.parse()?, Reader::new(tenant, &call.principal()?));
         Ok(export_stream(self.audit.export(reader, request.filter.unwrap_or_default(), format).await?))
     }
 }
 
-/// An export as a gRPC stream. Its first message says what the file may lack.
-pub fn export_stream(Export { omissions, pieces }: Export) -> Responses<v1::ExportAuditResponse> {
+/// Converts an export to a gRPC stream. The first message lists the reasons why records may be missing.
+pub fn export_stream(Export { omissions, chunks }: Export) -> Responses<v1::ExportAuditResponse> {
     let first = futures::stream::iter([Ok(v1::ExportAuditResponse {
         chunk: Vec::new(),
         omissions: dnc_diagnostic::messages(&omissions),
@@ -82,7 +82,9 @@ pub fn export_stream(Export { omissions, pieces }: Export) -> Responses<v1::Expo
     })]);
     first
         .chain(
-            pieces.map_ok(|chunk| v1::ExportAuditResponse { chunk, ..Default::default() }).map_err(|why| status(&why)),
+            chunks
+                .map_ok(|chunk| v1::ExportAuditResponse { chunk, ..Default::default() })
+                .map_err(|error| status(&error)),
         )
         .boxed()
 }

@@ -1,4 +1,4 @@
-//! Proofs and exports of the audit log, which are files.
+//! The REST endpoints that return files: proofs and exports of the audit log.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use dnc_api::Call;
 use dnc_api::rest::{NamePath, Params, PhoneText, Problem, Tenant, TenantHeader, parameter_problem};
-use dnc_core::failure::Invalid;
+use dnc_core::failure::InvalidField;
 use dnc_proto::v1;
 use serde::Deserialize;
 use utoipa::IntoParams;
@@ -17,11 +17,11 @@ use utoipa_axum::routes;
 
 use crate::{AuditApi, Export, Format, Reader};
 
-/// The header that names the witnesses which have not signed a proof.
-const MISSING_WITNESSES: &str = "dnc-missing-witnesses";
+/// Lists the witnesses that have not signed a proof.
+const MISSING_WITNESSES_HEADER: &str = "dnc-missing-witnesses";
 
-/// The header that says why a file may lack records.
-const OMISSIONS: &str = "dnc-omissions";
+/// Lists the reasons why records may be missing from a file.
+const OMISSIONS_HEADER: &str = "dnc-omissions";
 
 /// Parameters of an export.
 #[derive(Deserialize, IntoParams)]
@@ -71,12 +71,12 @@ pub struct ProofParams {
     cluster: bool,
 }
 
-/// The routes of what is answered at once.
+/// The routes for short requests.
 pub fn routes() -> OpenApiRouter<Arc<AuditApi>> {
     OpenApiRouter::new().routes(routes!(prove))
 }
 
-/// The routes of what takes long.
+/// The routes for long-running requests.
 pub fn long_routes() -> OpenApiRouter<Arc<AuditApi>> {
     OpenApiRouter::new().routes(routes!(export))
 }
@@ -102,9 +102,9 @@ async fn prove(
     NamePath(id): NamePath,
     Params(ProofParams { cluster }): Params<ProofParams>,
 ) -> Result<Response, Problem> {
-    let proved = api.prove_record(&call, tenant, v1::ProveRecordRequest { id, cluster }).await;
-    let v1::ProveRecordResponse { proof, missing_witnesses } = proved.map_err(parameter_problem)?;
-    let missing = (!missing_witnesses.is_empty()).then(|| [(MISSING_WITNESSES, missing_witnesses.join(" "))]);
+    let result = api.prove_record(&call, tenant, v1::ProveRecordRequest { id, cluster }).await;
+    let v1::ProveRecordResponse { proof, missing_witnesses } = result.map_err(parameter_problem)?;
+    let missing = (!missing_witnesses.is_empty()).then(|| [(MISSING_WITNESSES_HEADER, missing_witnesses.join(" "))]);
     Ok(([(CONTENT_TYPE, "application/json")], missing, proof).into_response())
 }
 
@@ -133,17 +133,18 @@ async fn export(
 ) -> Result<Response, Problem> {
     let ExportParams { phone_number, from, until, call_id, verdict, kind, cluster, format } = params;
     let filter = v1::AuditFilter { phone_number, from, until, call_id, verdict, kind, cluster };
-    let format: Format = format.parse().map_err(|why: Invalid| Problem::field("format", &why))?;
+    let format: Format = format.parse().map_err(|error: InvalidField| Problem::field("format", &error))?;
     let export = api
         .audit
-        .export(Reader::of(tenant, &call.principal().map_err(parameter_problem)?), filter, format)
+        .export(Reader::new(tenant, &call.principal().map_err(parameter_problem)?), filter, format)
         .await
         .map_err(Problem::in_parameters)?;
     Ok(download(export, format))
 }
 
-/// A file, with what it may lack in a header.
-pub fn download(Export { omissions, pieces }: Export, format: Format) -> Response {
-    let omissions = (!omissions.is_empty()).then(|| [(OMISSIONS, dnc_diagnostic::messages(&omissions).join("; "))]);
-    ([(CONTENT_TYPE, format.media_type())], omissions, HttpBody::from_stream(pieces)).into_response()
+/// Streams an export as an HTTP response, with its omissions in a header.
+pub fn download(Export { omissions, chunks }: Export, format: Format) -> Response {
+    let omissions =
+        (!omissions.is_empty()).then(|| [(OMISSIONS_HEADER, dnc_diagnostic::messages(&omissions).join("; "))]);
+    ([(CONTENT_TYPE, format.media_type())], omissions, HttpBody::from_stream(chunks)).into_response()
 }

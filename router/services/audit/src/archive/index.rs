@@ -1,4 +1,5 @@
-//! The files of the index by number. The index only saves reading: without a segment, its blocks are read instead.
+//! Reads and writes segments, the files of the phone number index. The index is only an optimization: if a segment is
+//! missing, a search reads its blocks instead.
 
 use std::fmt;
 
@@ -10,11 +11,11 @@ use super::Archive;
 use super::name::tag;
 use crate::Error;
 
-/// The directory of the segments, and that of their keys among the other keys. No tenant has the second name.
-pub const INDEX: &str = "index";
-const INDEX_KEYS: &str = "_index";
+/// The segment directory, and the directory of their keys within the key storage. `_index` cannot be a tenant name.
+pub const INDEX_DIR: &str = "index";
+const INDEX_KEYS_DIR: &str = "_index";
 
-/// Names a segment, and says what it was built from.
+/// A segment's file name, which describes the blocks that it was built from.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SegmentName {
     /// The day of its blocks.
@@ -22,13 +23,13 @@ pub struct SegmentName {
     /// The log indexes of its first and last block.
     pub first: u64,
     pub last: u64,
-    /// The tag of the last block, which differs in a log with another history.
+    /// The hash prefix of the last block's log entry. It differs in a log with a different history.
     pub last_tag: u64,
-    /// The count of its blocks.
+    /// The number of blocks indexed.
     pub blocks: u64,
-    /// The count of records in them that had been erased.
+    /// The number of records in those blocks that were already erased when the segment was built.
     pub erased: u64,
-    /// The start of the file's SHA-256.
+    /// The first 8 bytes of the file's SHA-256.
     pub checksum: u64,
 }
 
@@ -40,13 +41,13 @@ impl SegmentName {
         Some(Self { day: day.parse().ok()?, first, last, last_tag, blocks, erased, checksum })
     }
 
-    /// Where its file is.
+    /// The path of the segment file within the archive.
     pub fn path(&self, tenant: &str) -> String {
-        format!("{INDEX}/{tenant}/{self}")
+        format!("{INDEX_DIR}/{tenant}/{self}")
     }
 
     fn key_path(&self, tenant: &str) -> String {
-        format!("{INDEX_KEYS}/{tenant}/{self}")
+        format!("{INDEX_KEYS_DIR}/{tenant}/{self}")
     }
 }
 
@@ -57,7 +58,7 @@ impl fmt::Display for SegmentName {
     }
 }
 
-/// The checksum in the name of a segment with this file.
+/// Computes [`SegmentName::checksum`] for a segment file.
 pub fn checksum(file: &[u8]) -> u64 {
     tag(&merkle::sha256(file))
 }
@@ -65,13 +66,20 @@ pub fn checksum(file: &[u8]) -> u64 {
 impl Archive {
     /// The tenant's segments that have a key.
     pub async fn segment_keys(&self, tenant: &str) -> Result<Vec<SegmentName>, Error> {
-        let files = self.keys.place.within(INDEX_KEYS).list(tenant).await?;
+        let files = self.keys.storage.subdir(INDEX_KEYS_DIR).list(tenant).await?;
         Ok(files.iter().filter_map(|file| SegmentName::parse(file)).collect())
     }
 
     /// The tenant's segments that have a file.
     pub async fn segment_files(&self, tenant: &str) -> Result<Vec<SegmentName>, Error> {
-        Ok(self.place.within(INDEX).list(tenant).await?.iter().filter_map(|file| SegmentName::parse(file)).collect())
+        Ok(self
+            .storage
+            .subdir(INDEX_DIR)
+            .list(tenant)
+            .await?
+            .iter()
+            .filter_map(|file| SegmentName::parse(file))
+            .collect())
     }
 
     pub async fn write_segment(
@@ -81,31 +89,32 @@ impl Archive {
         file: Vec<u8>,
         key: &SegmentKey,
     ) -> Result<(), Error> {
-        self.place.write(&name.path(tenant), file).await?;
+        self.storage.write(&name.path(tenant), file).await?;
         self.keys.create(&name.key_path(tenant), &key.encode()).await.map(drop)
     }
 
     /// Deletes a segment, starting with its key.
     pub async fn delete_segment(&self, tenant: &str, name: &SegmentName) -> Result<(), Error> {
-        self.keys.place.delete(&name.key_path(tenant)).await?;
-        self.place.delete(&name.path(tenant)).await
+        self.keys.storage.delete(&name.key_path(tenant)).await?;
+        self.storage.delete(&name.path(tenant)).await
     }
 
-    /// Whether a segment's file or key is there but was modified. It takes no key.
-    pub async fn is_segment_damaged(&self, tenant: &str, name: &SegmentName) -> Result<bool, Error> {
-        let file = self.place.read(&name.path(tenant)).await?;
+    /// Whether a segment's file or key exists but fails its checksum. Needs no decryption key.
+    pub async fn is_segment_corrupt(&self, tenant: &str, name: &SegmentName) -> Result<bool, Error> {
+        let file = self.storage.read(&name.path(tenant)).await?;
         let key_path = name.key_path(tenant);
-        let key = self.keys.place.read(&key_path).await?;
-        let is_key_damaged = key.is_some_and(|key| self.keys.sealed(&key_path, &key).is_err());
-        Ok(is_key_damaged
+        let key = self.keys.storage.read(&key_path).await?;
+        let is_key_corrupt = key.is_some_and(|key| self.keys.parse_file(&key_path, &key).is_err());
+        Ok(is_key_corrupt
             || tokio::task::spawn_blocking(move || file.map(|file| checksum(&file)))
                 .await?
                 .is_some_and(|sum| sum != name.checksum))
     }
 
-    /// The blocks of a segment that certainly lack a number; `None` if the segment cannot be read.
+    /// Returns the log indexes of the segment's blocks that definitely do not contain `number`, or `None` if the
+    /// segment cannot be read.
     pub async fn blocks_without(&self, tenant: &str, name: &SegmentName, number: u64) -> Option<Vec<u64>> {
         let key = SegmentKey::decode(&self.keys.read(&name.key_path(tenant)).await.ok()??)?;
-        key.blocks_without(number, self.place.read_range(&name.path(tenant), key.page(number)).await.ok()??)
+        key.blocks_without(number, self.storage.read_range(&name.path(tenant), key.page(number)).await.ok()??)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use dnc_proof::entry::{Cause, Entry, Gap, Kind, Shelf, Statement};
+use dnc_proof::entry::{Entry, Gap, GapCause, Partition, RecordKind, Statement};
 use dnc_proof::merkle::Hash;
 use dnc_proof::tiles::WIDTH;
 use futures::{StreamExt, stream};
@@ -14,13 +14,12 @@ use super::name::{BlockName, tag};
 use super::{Log, Omissions, Scope};
 use crate::Error;
 
-/// Entry bundles that are read at a time.
-const AT_ONCE: usize = 16;
+const MAX_CONCURRENT_READS: usize = 16;
 
-/// What the first entries of a log say.
+/// A summary of the log entries read so far.
 #[derive(Default)]
 pub struct Inventory {
-    /// The start of each entry's hash.
+    /// The hash prefix of each entry.
     tags: Vec<u64>,
     /// By tenant and day.
     blocks: HashMap<String, BTreeMap<Date, Vec<BlockInfo>>>,
@@ -28,40 +27,40 @@ pub struct Inventory {
     cluster: String,
     /// The index of the last expiry or erasure.
     last_removal: u64,
-    /// The index of a shelf's last expiry, which covers the blocks before it.
-    expired: HashMap<Shelf, u64>,
+    /// The log index of each partition's last expiry entry, which applies to the blocks before it.
+    expired: HashMap<Partition, u64>,
     /// The number of erased records, by block index.
     erased: HashMap<u64, u64>,
     /// Each gap, with the latest time that it can cover.
     gaps: Vec<(Gap, Timestamp)>,
 }
 
-/// A block of a known tenant and day.
+/// A block's log index, record count and kind. The map that contains it gives its tenant and day.
 #[derive(Clone, Copy, Debug)]
 pub struct BlockInfo {
     pub index: u64,
     pub records: u32,
-    kind: Kind,
+    kind: RecordKind,
 }
 
 // === impl Inventory ===
 
 impl Inventory {
-    /// Reads the entries that are new. If it is canceled, the next call continues from there.
+    /// Reads the log's new entries. Cancel safe: the next call resumes where this one stopped.
     pub async fn update(&mut self, log: &Log) -> Result<(), Error> {
         if let Some(last) = log.size().min(self.tags.len() as u64).checked_sub(1)
             && log.leaf(last).await?.map(|leaf| tag(&leaf)) != Some(self.tags[last as usize])
         {
-            // The archive was replaced by one with another history.
+            // The archive was replaced by one with a different history.
             *self = Inventory::default();
         }
-        let known = self.tags.len() as u64;
-        if known >= log.size() {
+        let loaded = self.tags.len() as u64;
+        if loaded >= log.size() {
             return Ok(());
         }
-        let starts = std::iter::once(known).chain(((known / WIDTH + 1) * WIDTH..log.size()).step_by(WIDTH as usize));
+        let starts = std::iter::once(loaded).chain(((loaded / WIDTH + 1) * WIDTH..log.size()).step_by(WIDTH as usize));
         let reads: Vec<_> = starts.map(|first| log.rest_of_bundle(first)).collect();
-        let mut bundles = stream::iter(reads).buffered(AT_ONCE);
+        let mut bundles = stream::iter(reads).buffered(MAX_CONCURRENT_READS);
         while let Some(bundle) = bundles.next().await {
             for (leaf, entry) in bundle? {
                 self.push(&leaf, entry);
@@ -73,14 +72,14 @@ impl Inventory {
     fn push(&mut self, leaf: &Hash, entry: Entry) {
         let index = self.tags.len() as u64;
         self.tags.push(tag(leaf));
-        match entry.says {
+        match entry.statement {
             Statement::Block(block) => {
-                let Shelf { tenant, day, kind } = block.shelf;
+                let Partition { tenant, day, kind } = block.partition;
                 let info = BlockInfo { index, records: u32::try_from(block.records).unwrap_or(u32::MAX), kind };
                 self.blocks.entry(tenant).or_default().entry(day).or_default().push(info);
             }
-            Statement::Expired(shelf) => {
-                self.expired.insert(shelf, index);
+            Statement::Expired(partition) => {
+                self.expired.insert(partition, index);
                 self.last_removal = index;
             }
             Statement::Erased { block, records, .. } => {
@@ -92,7 +91,7 @@ impl Inventory {
                 let until = gap.until.unwrap_or(entry.at).max(gap.from);
                 self.gaps.push((gap, until));
             }
-            Statement::Resumed { run } => self.gaps.retain(|(gap, _)| gap.cause != Cause::Silent || gap.run != run),
+            Statement::Resumed { run } => self.gaps.retain(|(gap, _)| gap.cause != GapCause::Silent || gap.run != run),
             Statement::Opened { cluster } => self.cluster = cluster,
             Statement::Other => {}
         }
@@ -103,22 +102,22 @@ impl Inventory {
         &self.cluster
     }
 
-    /// Each tenant, with a value that changes whenever its blocks may have.
+    /// Returns each tenant with a version number that changes whenever its blocks may have changed.
     pub fn tenants(&self) -> Vec<(String, u64)> {
-        let last =
+        let last_index =
             |days: &BTreeMap<Date, Vec<BlockInfo>>| days.values().filter_map(|day| Some(day.last()?.index)).max();
         self.blocks
             .iter()
-            .map(|(tenant, days)| (tenant.clone(), last(days).unwrap_or(0).max(self.last_removal)))
+            .map(|(tenant, days)| (tenant.clone(), last_index(days).unwrap_or(0).max(self.last_removal)))
             .collect()
     }
 
-    /// The start of an entry's hash.
+    /// Returns the hash prefix of the entry at `index`.
     pub fn tag(&self, index: u64) -> Option<u64> {
         self.tags.get(index as usize).copied()
     }
 
-    /// The blocks of one day of a scope among the first `size` entries, in the order of the log.
+    /// Returns the scope's blocks for `day` among the first `size` entries, in log order.
     pub fn blocks<'a>(&'a self, scope: &'a Scope, day: Date, size: u64) -> impl Iterator<Item = BlockInfo> + 'a {
         let first = if day == *scope.days.start() { scope.from_index } else { 0 };
         let all = self.blocks.get(&scope.tenant).and_then(|days| days.get(&day)).into_iter().flatten().copied();
@@ -127,34 +126,36 @@ impl Inventory {
         })
     }
 
-    /// The same without the blocks that have expired.
+    /// Like [`Self::blocks`], but without expired blocks.
     pub fn unexpired(&self, scope: &Scope, day: Date, size: u64) -> Vec<BlockInfo> {
-        let expiries = Kind::ALL.map(|kind| self.expired.get(&Shelf { tenant: scope.tenant.clone(), day, kind }));
-        let lasts = |block: &BlockInfo| expiries[block.kind as usize].is_none_or(|expiry| block.index > *expiry);
-        self.blocks(scope, day, size).filter(lasts).collect()
+        let expiries =
+            RecordKind::ALL.map(|kind| self.expired.get(&Partition { tenant: scope.tenant.clone(), day, kind }));
+        let is_unexpired = |block: &BlockInfo| expiries[block.kind as usize].is_none_or(|expiry| block.index > *expiry);
+        self.blocks(scope, day, size).filter(is_unexpired).collect()
     }
 
-    pub fn name(&self, tenant: &str, day: Date, block: BlockInfo) -> BlockName {
-        let shelf = Shelf { tenant: tenant.into(), day, kind: block.kind };
-        BlockName::tagged(shelf, block.index, self.tags[block.index as usize])
+    pub fn block_name(&self, tenant: &str, day: Date, block: BlockInfo) -> BlockName {
+        let partition = Partition { tenant: tenant.into(), day, kind: block.kind };
+        BlockName::with_tag(partition, block.index, self.tags[block.index as usize])
     }
 
     /// The count of records on each day of a scope.
-    pub fn records(&self, scope: &Scope) -> Vec<(Date, u64)> {
+    pub fn records_per_day(&self, scope: &Scope) -> Vec<(Date, u64)> {
         let count = |day| self.blocks(scope, day, u64::MAX).map(|block| u64::from(block.records)).sum();
         self.days(scope).into_iter().map(|day| (day, count(day))).collect()
     }
 
-    /// What a scope lacks for a reason that the log records.
+    /// Returns the gaps, expiries and erasures that the log records for a scope.
     pub fn omissions(&self, scope: &Scope, size: u64) -> Omissions {
         let mut omissions = Omissions { gaps: self.gaps(scope), ..Omissions::default() };
         for day in self.days(scope) {
-            let expiries = Kind::ALL.map(|kind| self.expired.get(&Shelf { tenant: scope.tenant.clone(), day, kind }));
+            let expiries =
+                RecordKind::ALL.map(|kind| self.expired.get(&Partition { tenant: scope.tenant.clone(), day, kind }));
             for block in self.blocks(scope, day, size) {
                 if expiries[block.kind as usize].is_some_and(|expiry| block.index < *expiry) {
                     omissions.expired.insert((day, block.kind));
                 } else {
-                    omissions.erased_records += self.erased(block.index);
+                    omissions.erased_records += self.erased_count(block.index);
                 }
             }
         }
@@ -167,13 +168,13 @@ impl Inventory {
         days.copied().filter(|day| scope.days.contains(day)).collect()
     }
 
-    /// Whether the log says that a block has expired.
+    /// Whether the log records that a block has expired.
     pub fn has_expired(&self, name: &BlockName) -> bool {
-        self.expired.get(&name.shelf).is_some_and(|expiry| name.index < *expiry)
+        self.expired.get(&name.partition).is_some_and(|expiry| name.index < *expiry)
     }
 
     /// How many records of a block are erased.
-    pub fn erased(&self, block: u64) -> u64 {
+    pub fn erased_count(&self, block: u64) -> u64 {
         self.erased.get(&block).copied().unwrap_or_default()
     }
 
@@ -181,7 +182,7 @@ impl Inventory {
     fn gaps(&self, scope: &Scope) -> Vec<Gap> {
         let day = |time| Offset::UTC.to_datetime(time).date();
         let (first, last) = (*scope.days.start(), *scope.days.end());
-        let within = self.gaps.iter().filter(|(gap, until)| day(gap.from) <= last && day(*until) >= first);
-        within.map(|(gap, _)| gap.clone()).collect()
+        let overlapping = self.gaps.iter().filter(|(gap, until)| day(gap.from) <= last && day(*until) >= first);
+        overlapping.map(|(gap, _)| gap.clone()).collect()
     }
 }

@@ -1,13 +1,14 @@
-//! The archive: the files of the log, and how they are read and written. It decides nothing.
+//! Reads and writes the files of the audit archive. The archiver decides what to write. A block is an encrypted file
+//! with records of one tenant, day and kind.
 //!
-//! | path | holds |
+//! | path | contents |
 //! | --- | --- |
-//! | `checkpoint`, `tile/` | the [`log`] |
+//! | `checkpoint`, `tile/` | the Merkle [`log`] |
 //! | `witnessed` | the newest checkpoint that witnesses have signed |
-//! | `public-key`, `cluster` | what verifies the log, and the id of the cluster that adds to it |
-//! | `blocks/<tenant>/<day>/` | blocks, which never change ([`name`]) |
-//! | `index/<tenant>/` | the [`index`] by number |
-//! | `keys/`, or a place of their own | what opens them ([`keys`]) |
+//! | `public-key`, `cluster` | the key that verifies the log, and the ID of the cluster that appends to it |
+//! | `blocks/<tenant>/<day>/` | immutable blocks ([`name`]) |
+//! | `index/<tenant>/` | the phone number [`index`] |
+//! | `keys/`, or a separate location | the decryption [`keys`] |
 
 pub mod index;
 mod inventory;
@@ -15,75 +16,77 @@ pub mod keys;
 pub mod log;
 pub mod name;
 mod omissions;
-pub mod place;
 mod retention;
-mod walk;
+mod scan;
+pub mod storage;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dnc_core::failure::Invalid;
+use dnc_core::failure::InvalidField;
 use dnc_keyring::Keyring;
 use dnc_proof::block::Block;
 use dnc_remote::SyncOptions;
 use jiff::civil::Date;
 
 pub use self::inventory::{BlockInfo, Inventory};
-use self::keys::Keys;
+use self::keys::KeyStore;
 pub use self::log::Log;
-use self::name::{BLOCKS, BlockName, day_folder};
+use self::name::{BLOCKS_DIR, BlockName, day_dir};
 pub use self::omissions::Omissions;
-use self::place::Place;
 pub use self::retention::Retention;
-pub use self::walk::{Scope, Walk};
+pub use self::scan::{BlockScan, Scope};
+use self::storage::ArchiveStorage;
 use crate::{AuditOptions, Error};
 
 /// The file with the log's public key.
-pub const PUBLIC_KEY: &str = "public-key";
-/// The file with the id of the cluster that adds to the log.
-pub const OWNER: &str = "cluster";
-/// The folder of the keys, unless they have a place of their own.
-pub const KEYS: &str = "keys";
+pub const PUBLIC_KEY_FILE: &str = "public-key";
+/// The file with the ID of the cluster that appends to the log.
+pub const OWNER_FILE: &str = "cluster";
+/// The key directory, used if `audit.keys_place` is not set.
+pub const KEYS_DIR: &str = "keys";
 
-/// An archive. Clones share it.
+/// A handle to the archive's files. Cheap to clone.
 #[derive(Clone)]
 pub struct Archive {
-    /// Where the log and the blocks are.
-    pub place: Place,
-    /// What opens the blocks.
-    pub keys: Keys,
+    /// Stores the log and the blocks.
+    pub storage: ArchiveStorage,
+    /// The keys that decrypt the blocks.
+    pub keys: KeyStore,
 }
 
 // === impl Archive ===
 
 impl Archive {
-    /// The one that a router's settings name. Reads the key file.
-    pub fn of(options: &AuditOptions, reaching: &SyncOptions) -> Result<Archive, Error> {
-        let place = Place::at("audit.place", &options.place, reaching)?;
-        let ring = Keyring::load(&options.key_file)?;
-        if ring.is_empty() {
-            return Err(Invalid::new(
+    /// Creates a handle from the router's settings. Reads the key file.
+    pub fn from_options(options: &AuditOptions, remote_options: &SyncOptions) -> Result<Archive, Error> {
+        let storage = ArchiveStorage::from_url("audit.place", &options.place, remote_options)?;
+        let keyring = Keyring::load(&options.key_file)?;
+        if keyring.is_empty() {
+            return Err(InvalidField::new(
                 "audit.key_file",
                 "is required with audit.place, because audit records contain phone numbers",
             )
             .into());
         }
         let keys = match options.keys_place.as_str() {
-            "" => place.within(KEYS),
-            url => Place::at("audit.keys_place", url, reaching)?,
+            "" => storage.subdir(KEYS_DIR),
+            url => ArchiveStorage::from_url("audit.keys_place", url, remote_options)?,
         };
-        Ok(Archive { place, keys: Keys { place: keys, ring } })
+        Ok(Archive { storage, keys: KeyStore { storage: keys, keyring } })
     }
 
-    /// The days of which a tenant has blocks or keys.
+    /// Lists the days for which a tenant has blocks or keys.
     pub async fn days(&self, tenant: &str) -> Result<BTreeSet<Date>, Error> {
-        let (blocks, keys) = (self.place.within(BLOCKS).list(tenant).await?, self.keys.place.list(tenant).await?);
+        let (blocks, keys) =
+            (self.storage.subdir(BLOCKS_DIR).list(tenant).await?, self.keys.storage.list(tenant).await?);
         Ok(blocks.iter().chain(&keys).filter_map(|day| day.parse().ok()).collect())
     }
 
-    /// The blocks of a day of which there is a file or a key, in the log or not, with the generations of their keys.
+    /// Lists a day's blocks with their key generations. Includes every block that has a file or a key, even if it is
+    /// not in the log.
     pub async fn blocks(&self, tenant: &str, day: Date) -> Result<BTreeMap<BlockName, Vec<u32>>, Error> {
-        let mut blocks = self.keys.of_day(tenant, day).await?;
-        for file in self.place.within(BLOCKS).list(&day_folder(tenant, day)).await? {
+        let mut blocks = self.keys.list_day(tenant, day).await?;
+        for file in self.storage.subdir(BLOCKS_DIR).list(&day_dir(tenant, day)).await? {
             if let Some(name) = BlockName::parse(tenant, day, &file) {
                 blocks.entry(name).or_default();
             }
@@ -91,18 +94,23 @@ impl Archive {
         Ok(blocks)
     }
 
-    /// Opens a block, unless a number is looked for that is not in it.
-    pub async fn open(&self, name: &BlockName, generation: u32, number: Option<u64>) -> Result<Option<Block>, Error> {
+    /// Reads and decrypts a block. Returns `None` if `number` is given and the block does not contain it.
+    pub async fn open_block(
+        &self,
+        name: &BlockName,
+        generation: u32,
+        number: Option<u64>,
+    ) -> Result<Option<Block>, Error> {
         let path = name.path();
-        let (key, file) = tokio::try_join!(self.keys.key(name, generation), self.place.require(&path))?;
-        tokio::task::spawn_blocking(move || key.open(file, number)).await?.map_err(|why| Error::damaged(path, why))
+        let (key, file) = tokio::try_join!(self.keys.block_key(name, generation), self.storage.read_required(&path))?;
+        tokio::task::spawn_blocking(move || key.open(file, number)).await?.map_err(|error| Error::corrupt(path, error))
     }
 
-    /// Deletes a block: its keys first, for they are what counts.
-    pub async fn delete(&self, name: &BlockName, generations: &[u32]) -> Result<(), Error> {
+    /// Deletes a block, keys first, because deleting the keys is what makes it unreadable.
+    pub async fn delete_block(&self, name: &BlockName, generations: &[u32]) -> Result<(), Error> {
         for generation in generations {
-            self.keys.place.delete(&name.key_path(*generation)).await?;
+            self.keys.storage.delete(&name.key_path(*generation)).await?;
         }
-        self.place.delete(&name.path()).await
+        self.storage.delete(&name.path()).await
     }
 }

@@ -1,70 +1,70 @@
-//! What blocks and records are called.
+//! Block file names and record IDs.
 
 use std::fmt;
 use std::str::FromStr;
 
-use dnc_core::failure::Invalid;
-use dnc_proof::entry::Shelf;
+use dnc_core::failure::InvalidField;
+use dnc_proof::entry::Partition;
 use dnc_proof::merkle::Hash;
 use jiff::civil::Date;
 
-/// The folder of all blocks.
-pub const BLOCKS: &str = "blocks";
+/// The top-level directory of the block files.
+pub const BLOCKS_DIR: &str = "blocks";
 
-/// Names a block: `<tenant>/<day>/<index>-<tag>.<kind>`.
+/// A block's name: `<tenant>/<day>/<index>-<tag>.<kind>`.
 ///
-/// Blocks are written before their entries are decided. The tag is the beginning of the entry's hash, so those of a router that came
-/// second are known for what they are.
+/// A block is written before its log entry is committed. The tag is a prefix of that entry's hash, so the blocks of a
+/// router that lost the race for an index can be recognized as orphans.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct BlockName {
-    /// The place of its entry in the log.
+    /// The index of the block's entry in the log.
     pub index: u64,
     tag: u64,
-    /// Where it lies.
-    pub shelf: Shelf,
+    /// The block's tenant, day and record kind.
+    pub partition: Partition,
 }
 
-/// Names a record: the index of its block, and its place there.
+/// Identifies a record by its block's log index and its row in that block.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub struct RecordId(pub u64, pub usize);
 
-/// The folder of a tenant's day, among blocks and among keys.
-pub fn day_folder(tenant: &str, day: Date) -> String {
+/// The directory for a tenant's day. Blocks and keys use the same layout.
+pub fn day_dir(tenant: &str, day: Date) -> String {
     format!("{tenant}/{day}")
 }
 
 // === impl BlockName ===
 
 impl BlockName {
-    /// Of the block whose entry has this place and this hash.
-    pub fn new(shelf: Shelf, index: u64, leaf: &Hash) -> BlockName {
-        BlockName::tagged(shelf, index, tag(leaf))
+    /// Names the block whose log entry is at `index` and has the hash `leaf`.
+    pub fn new(partition: Partition, index: u64, leaf: &Hash) -> BlockName {
+        BlockName::with_tag(partition, index, tag(leaf))
     }
 
-    /// The same, from the [`tag`] of the hash.
-    pub fn tagged(shelf: Shelf, index: u64, tag: u64) -> BlockName {
-        BlockName { index, tag, shelf }
+    /// Like [`Self::new`], but takes the [`tag`] of the hash.
+    pub fn with_tag(partition: Partition, index: u64, tag: u64) -> BlockName {
+        BlockName { index, tag, partition }
     }
 
-    /// Of a file in the folder of a day, if it is a block.
+    /// Parses a file name from a day's directory. Returns `None` if it is not a block name.
     pub fn parse(tenant: &str, day: Date, file: &str) -> Option<BlockName> {
         let (index, rest) = file.split_once('-')?;
         let (tag, kind) = rest.split_once('.')?;
-        let shelf = Shelf { tenant: tenant.into(), day, kind: kind.parse().ok()? };
-        Some(BlockName { index: index.parse().ok()?, tag: u64::from_str_radix(tag, 16).ok()?, shelf })
+        let partition = Partition { tenant: tenant.into(), day, kind: kind.parse().ok()? };
+        Some(BlockName { index: index.parse().ok()?, tag: u64::from_str_radix(tag, 16).ok()?, partition })
     }
 
-    /// Whether this is the hash of its entry.
-    pub fn is_of(&self, leaf: &Hash) -> bool {
+    /// Whether `leaf` is the hash of this block's log entry.
+    pub fn matches_leaf(&self, leaf: &Hash) -> bool {
         self.tag == tag(leaf)
     }
 
-    /// Where its file is.
+    /// The path of the block file within the archive.
     pub fn path(&self) -> String {
-        format!("{BLOCKS}/{self}")
+        format!("{BLOCKS_DIR}/{self}")
     }
 
-    /// Where a generation of its key is, among the keys.
+    /// The path of one generation of the block's key, within the key storage.
     pub fn key_path(&self, generation: u32) -> String {
         format!("{self}.{generation}")
     }
@@ -72,12 +72,12 @@ impl BlockName {
 
 impl fmt::Display for BlockName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Shelf { tenant, day, kind } = &self.shelf;
-        write!(f, "{}/{:012}-{:016x}.{}", day_folder(tenant, *day), self.index, self.tag, kind.as_str())
+        let Partition { tenant, day, kind } = &self.partition;
+        write!(f, "{}/{:012}-{:016x}.{}", day_dir(tenant, *day), self.index, self.tag, kind.as_str())
     }
 }
 
-/// The start of an entry's hash.
+/// Returns the first 8 bytes of an entry's hash.
 pub fn tag(leaf: &Hash) -> u64 {
     u64::from_be_bytes(leaf.as_chunks().0[0])
 }
@@ -91,12 +91,12 @@ impl fmt::Display for RecordId {
 }
 
 impl FromStr for RecordId {
-    type Err = Invalid;
+    type Err = InvalidField;
 
-    fn from_str(text: &str) -> Result<RecordId, Invalid> {
-        let read =
+    fn from_str(text: &str) -> Result<RecordId, InvalidField> {
+        let parse =
             || text.split_once(':').and_then(|(index, row)| Some(RecordId(index.parse().ok()?, row.parse().ok()?)));
-        let id = read().filter(|_| !text.contains('+'));
-        id.ok_or_else(|| Invalid::new("id", "must be a record ID, such as 12:5"))
+        let id = parse().filter(|_| !text.contains('+'));
+        id.ok_or_else(|| InvalidField::new("id", "must be a record ID, such as 12:5"))
     }
 }

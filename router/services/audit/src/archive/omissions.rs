@@ -1,30 +1,31 @@
-//! What a result lacks for a reason that the log records.
+//! The known reasons why records may be missing from a search, export or report.
 
 use std::collections::BTreeSet;
 
 use dnc_diagnostic::{Diagnostic, reason};
-use dnc_proof::entry::{Gap, Kind};
+use dnc_proof::entry::{Gap, RecordKind};
 use jiff::civil::Date;
 
-/// The records that a walk could not return.
+/// The records that a scan of the archive could not return.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Omissions {
     /// The days and kinds with blocks that were deleted after their retention period.
-    pub expired: BTreeSet<(Date, Kind)>,
+    pub expired: BTreeSet<(Date, RecordKind)>,
     /// Erased records in the blocks of the scope. The log does not say which numbers they had.
     pub erased_records: u64,
     /// Recorded gaps that overlap the days of the scope.
     pub gaps: Vec<Gap>,
     /// Whether some records are not archived yet.
     pub behind: bool,
-    /// Whether the recording of checks was off at some time. Only a reader of the tenant's changes knows.
+    /// Whether the recording of checks was off at some time. Only a scan that reads the tenant's change records can
+    /// detect this.
     pub recording_off: bool,
 }
 
 // === impl Omissions ===
 
 impl Omissions {
-    /// Adds the omissions of a walk over other blocks. A gap that both have counts once.
+    /// Adds the omissions of a scan over other blocks, without duplicating gaps.
     pub fn merge(&mut self, other: &Omissions) {
         self.expired.extend(&other.expired);
         self.erased_records += other.erased_records;

@@ -1,47 +1,52 @@
-//! How long the blocks of a folder are kept.
+//! Determines how long the audit blocks of a tenant, or of the cluster, are kept.
 
-use dnc_core::audit::Policy;
+use dnc_core::audit::TenantAuditPolicy;
 use dnc_core::catalog::Catalog;
-use dnc_proof::entry::{CLUSTER, Kind, Shelf};
+use dnc_proof::entry::{CLUSTER, Partition, RecordKind};
 use jiff::civil::Date;
 
-/// The policy of a folder, on one day.
+/// The retention policy of one archive directory, evaluated on a given day.
 #[derive(Clone, Debug)]
 pub struct Retention {
-    policy: Policy,
+    policy: TenantAuditPolicy,
     today: Date,
 }
 
 // === impl Retention ===
 
 impl Retention {
-    /// Of a tenant's folder. The cluster's records say which lists any tenant was answered from, so they are kept as long as anybody's,
-    /// and held if anybody's are. A folder of no tenant, which another cluster has left, is held.
-    pub fn of(catalog: &Catalog, folder: &str, today: Date) -> Retention {
-        let policy = if folder == CLUSTER {
+    /// Returns the policy for the directory of a tenant or of the cluster.
+    ///
+    /// The cluster's records show which lists every tenant's checks used, so they get the longest retention of any
+    /// tenant, and any tenant's legal hold. The directory of an unknown tenant, left by another cluster, is treated as
+    /// under a hold.
+    pub fn for_dir(catalog: &Catalog, dir: &str, today: Date) -> Retention {
+        let policy = if dir == CLUSTER {
             let policies = || catalog.tenants.values().map(|tenant| &tenant.audit);
-            let longest = policies().map(|all| all.keep_checks.max(all.keep_changes).max(all.keep_calls)).max();
+            let longest =
+                policies().map(|policy| policy.keep_checks.max(policy.keep_changes).max(policy.keep_calls)).max();
             let hold = policies().find_map(|policy| policy.hold.clone());
-            Policy { keep_changes: longest.unwrap_or(u16::MAX), hold, ..Policy::default() }
+            TenantAuditPolicy { keep_changes: longest.unwrap_or(u16::MAX), hold, ..TenantAuditPolicy::default() }
         } else {
-            let unknown = || Policy { hold: Some("there is no such tenant".into()), ..Policy::default() };
-            catalog.tenant_named(folder).map_or_else(unknown, |tenant| tenant.audit.clone())
+            let unknown =
+                || TenantAuditPolicy { hold: Some("there is no such tenant".into()), ..TenantAuditPolicy::default() };
+            catalog.tenant_named(dir).map_or_else(unknown, |tenant| tenant.audit.clone())
         };
         Retention { policy, today }
     }
 
-    /// Whether there is a legal hold.
-    pub fn is_held(&self) -> bool {
+    /// Whether a legal hold forbids expiry and erasure.
+    pub fn has_legal_hold(&self) -> bool {
         self.policy.hold.is_some()
     }
 
-    /// Whether the time of these blocks is over, hold or not.
-    pub fn is_over(&self, shelf: &Shelf) -> bool {
-        let days = match shelf.kind {
-            Kind::Checks => self.policy.keep_checks,
-            Kind::Changes => self.policy.keep_changes,
-            Kind::Calls => self.policy.keep_calls,
+    /// Whether the partition is past its retention period, regardless of any legal hold.
+    pub fn is_expired(&self, partition: &Partition) -> bool {
+        let days = match partition.kind {
+            RecordKind::Checks => self.policy.keep_checks,
+            RecordKind::Changes => self.policy.keep_changes,
+            RecordKind::Calls => self.policy.keep_calls,
         };
-        (self.today - shelf.day).get_days() > days.into()
+        (self.today - partition.day).get_days() > days.into()
     }
 }

@@ -1,6 +1,7 @@
-//! The head of the log, which one shard keeps: what was added last, and how far the journals were taken by then.
+//! The head of the audit log, stored in one shard: the last entries appended, and how far each journal has been
+//! archived.
 //!
-//! Routers take turns by it. Each prepares what comes next, and the shard takes the first head that was made from its own.
+//! The head serializes the routers' appends. Each router prepares the next head, and commits it with a compare-and-set.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,52 +15,53 @@ use serde::{Deserialize, Serialize};
 use super::runs::Runs;
 use crate::Error;
 
-/// Time for a shard to answer, or to take a write.
-pub const ASK: Duration = Duration::from_secs(2);
+/// The time limit for a shard query or write.
+pub const SHARD_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The head of the log.
+/// The committed state of the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Head {
     #[serde(skip)]
     version: u64,
-    /// The public key of the log that it belongs to, and the revision at which that was opened.
+    /// The log's public key, and the catalog revision at which the log was opened.
     pub key: String,
     pub since: u64,
-    /// The log before the last entries.
+    /// The Merkle tree without `entries`.
     pub before: Tree,
-    /// These, so that anybody can write them into the archive if whoever added them has died.
+    /// The last entries appended, so that any router can publish them if the router that committed them crashes.
     pub entries: Vec<String>,
-    /// The log with them.
+    /// The Merkle tree with `entries`.
     pub tree: Tree,
-    /// The last entry of each journal that is in the log.
+    /// The position of the last archived entry in each shard's journal.
     pub taken: BTreeMap<ShardId, Position>,
-    /// The last revision whose change is.
+    /// The revision of the last archived catalog change.
     pub revision: u64,
-    /// Which records of which routers are; and which were before the last entries.
+    /// Which records of each router are archived: with `entries`, and without them.
     pub runs: Runs,
     pub runs_before: Runs,
-    /// Who wrote it, and when, milliseconds since 1970.
+    /// The ID of the archiver that wrote this head, and the time of the write in Unix milliseconds.
     pub by: u64,
     pub at_ms: u64,
-    /// When all that waited was taken last.
+    /// When a round last archived everything that was queued.
     pub drained_ms: u64,
 }
 
 // === impl Head ===
 
 impl Head {
-    /// The head as it is now.
+    /// Reads the current head from its shard.
     pub async fn read(cluster: &SharedCluster) -> Result<Head, Error> {
         let (version, head) = cells::read(cluster, CellName::AuditHead).await?;
         Ok(Head { version, ..head })
     }
 
-    /// Puts it in the place of the one that it was made from. If it is [`Error::Overtaken`], an earlier attempt may have done so.
+    /// Replaces the head that this one was derived from. After [`Error::Conflict`], an earlier attempt of this write
+    /// may still have succeeded.
     pub async fn write(&self, cluster: &SharedCluster) -> Result<(), Error> {
-        if cells::replace(cluster, CellName::AuditHead, self.version, self).await? {
+        if cells::compare_and_swap(cluster, CellName::AuditHead, self.version, self).await? {
             Ok(())
         } else {
-            Err(Error::Overtaken)
+            Err(Error::Conflict)
         }
     }
 }

@@ -1,7 +1,8 @@
-//! Puts what waits in the journals into the archive, [`round`] by round; lets blocks [`expire`]; and asks [`witnesses`].
+//! Moves queued records from the shards' journals into the archive, one [`round`] at a time. Also deletes blocks that
+//! [`expire`], and collects signatures from [`witnesses`].
 //!
-//! Any router with the archive can do so at any time, for the [`head`] decides between them. To spare the work, each leaves the regular
-//! rounds to whoever did the last one.
+//! Any router with the archive can do this at any time, because a compare-and-set of the [`head`] resolves races. To
+//! avoid duplicate work, routers leave the periodic rounds to the router that ran the last one.
 
 mod expire;
 mod gather;
@@ -29,35 +30,35 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use self::head::Head;
 use self::priority::Priority;
-use self::round::Round;
+use self::round::RoundOutcome;
 use self::witnesses::Witness;
-use crate::archive::log::WITNESSED;
+use crate::archive::log::WITNESSED_FILE;
 use crate::archive::name::BlockName;
 use crate::archive::{Archive, Inventory, Log};
 use crate::{AuditOptions, Error, telemetry};
 
-/// The shortest pause between two rounds that have left nothing.
-const PAUSE: Duration = Duration::from_secs(1);
-/// How often it is looked for blocks whose time is over.
-const EXPIRE_EVERY: Duration = Duration::from_secs(3_600);
-/// How often a statement is tried that other routers overtake.
-const ATTEMPTS: usize = 10;
+/// The shortest delay after a round that left no backlog.
+const MIN_ROUND_DELAY: Duration = Duration::from_secs(1);
+/// How often to look for blocks that are past their retention period.
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(3_600);
+/// Limits the attempts to append statements when other routers keep winning the race.
+const MAX_APPEND_ATTEMPTS: usize = 10;
 
-/// What archives on this router.
+/// This router's writer of the archive.
 pub struct Archiver {
     cluster: SharedCluster,
-    /// The archive.
+    /// The archive's files and keys.
     pub archive: Archive,
     witnesses: Vec<Witness>,
-    every: Duration,
-    /// Bytes that may wait in the journals.
-    room: u64,
+    interval: Duration,
+    /// The capacity of all journals together.
+    max_queued_bytes: u64,
     priority: Priority,
     take_over: String,
-    /// Tells its heads from those of other routers.
+    /// A random ID that distinguishes the heads that this router wrote from those of other routers.
     id: u64,
-    /// One round at a time.
-    turn: tokio::sync::Mutex<()>,
+    /// Allows one round at a time.
+    round_lock: tokio::sync::Mutex<()>,
     problem: Mutex<Diagnostic>,
     inventory: tokio::sync::Mutex<Inventory>,
 }
@@ -69,30 +70,30 @@ impl Archiver {
         cluster: SharedCluster,
         archive: Archive,
         options: &AuditOptions,
-        reaching: &SyncOptions,
+        remote_options: &SyncOptions,
     ) -> Result<Archiver, Error> {
-        let witnesses = options.witnesses.iter().map(|setting| Witness::parse(setting, reaching));
+        let witnesses = options.witnesses.iter().map(|setting| Witness::parse(setting, remote_options));
         Ok(Archiver {
             cluster,
             archive,
             witnesses: witnesses.collect::<Result<_, _>>()?,
-            every: Duration::from_secs(options.every_s),
-            room: options.max_waiting_bytes,
+            interval: Duration::from_secs(options.every_s),
+            max_queued_bytes: options.max_waiting_bytes,
             priority: Priority::default(),
             take_over: options.take_over.replace('-', ""),
             id: rand::random(),
-            turn: tokio::sync::Mutex::default(),
+            round_lock: tokio::sync::Mutex::default(),
             problem: Mutex::default(),
             inventory: tokio::sync::Mutex::default(),
         })
     }
 
-    /// Why the last regular round has failed; empty if it has not.
+    /// The error of the last periodic round; empty if that round succeeded.
     pub fn problem(&self) -> Diagnostic {
         self.problem.lock().clone()
     }
 
-    /// The inventory, with at least the entries of this log.
+    /// Locks the inventory and updates it to include at least the entries of `log`.
     pub async fn inventory(&self, log: &Log) -> Result<tokio::sync::MutexGuard<'_, Inventory>, Error> {
         let mut inventory = self.inventory.lock().await;
         inventory.update(log).await?;
@@ -108,129 +109,133 @@ impl Archiver {
         Ok(self.inventory(&newest).await?.has_expired(name))
     }
 
-    /// Does its regular work, for ever.
+    /// Runs the background loops. Never returns.
     pub async fn run(self: &Arc<Self>) {
-        // Until it is known better; and nothing is dated, or found too old, by a clock that may be wrong.
-        telemetry::archived(now_ms());
-        telemetry::gaps(0);
-        clock::process().is_set().await;
-        tokio::join!(self.keep_archiving(), self.keep_witnessed(), self.keep_expiring(), self.keep_indexing());
+        // Initialize the metrics until real values are known. Then wait, so that an unsynchronized clock never
+        // timestamps or expires anything.
+        telemetry::set_archived_time(now_ms());
+        telemetry::count_gaps(0);
+        clock::process().wait_for_sync().await;
+        tokio::join!(self.archive_loop(), self.witness_loop(), self.expiry_loop(), self.index_loop());
     }
 
-    async fn keep_archiving(&self) {
-        let mut backoff = RetryPolicy::exact((PAUSE * 2).min(self.every), self.every).backoff();
+    async fn archive_loop(&self) {
+        let mut backoff = RetryPolicy::exact((MIN_ROUND_DELAY * 2).min(self.interval), self.interval).backoff();
         loop {
-            let before = self.cluster.known();
-            let done = self.regular_round().await;
-            self.note(done.as_ref().err());
-            let pause = match done {
-                Ok(Some(Round { more: true, .. })) => continue,
-                Ok(Some(Round { records: gather::FULL.., .. })) => {
+            let before = self.cluster.snapshot();
+            let result = self.periodic_round().await;
+            self.set_problem(result.as_ref().err());
+            let delay = match result {
+                Ok(Some(RoundOutcome { has_more: true, .. })) => continue,
+                Ok(Some(RoundOutcome { records: gather::FULL_BLOCK_RECORDS.., .. })) => {
                     backoff.reset();
-                    PAUSE
+                    MIN_ROUND_DELAY
                 }
                 _ => backoff.next_delay(),
             };
-            // A log is opened as soon as that can be done: what comes before it is not recorded.
-            let was = (before.catalog.level, before.catalog.audit.log.is_some());
-            let _ = self.cluster.wait_for(pause, |now| (now.level, now.audit.log.is_some()) != was).await;
+            // Wake up as soon as a log can be opened, because nothing is recorded until then.
+            let previous = (before.catalog.level, before.catalog.audit.log.is_some());
+            let _ =
+                self.cluster.wait_for(delay, |catalog| (catalog.level, catalog.audit.log.is_some()) != previous).await;
         }
     }
 
-    /// A round, unless another router does them.
-    async fn regular_round(&self) -> Result<Option<Round>, Error> {
-        let opened = self.open().await?;
+    /// Runs a round, or returns `None` if another router has run one recently.
+    async fn periodic_round(&self) -> Result<Option<RoundOutcome>, Error> {
+        let session = self.open().await?;
         let head = Head::read(&self.cluster).await?;
         let age = Duration::from_millis(now_ms().saturating_sub(head.at_ms));
-        if head.by != self.id && head.since == opened.since && age < 2 * self.every {
-            telemetry::archived(head.drained_ms);
+        if head.by != self.id && head.since == session.since && age < 2 * self.interval {
+            telemetry::set_archived_time(head.drained_ms);
             return Ok(None);
         }
-        self.round(Vec::new()).await.map(Some)
+        self.run_round(Vec::new()).await.map(Some)
     }
 
-    /// Remembers what is wrong, and says so once.
-    fn note(&self, failed: Option<&Error>) {
-        let now = failed.filter(|why| !matches!(why, Error::Overtaken)).map(Error::diagnostic).unwrap_or_default();
-        let is_new = std::mem::replace(&mut *self.problem.lock(), now.clone()) != now;
-        // Each new cluster begins without a log, and below its level.
-        let is_early = matches!(failed, Some(Error::NotReady | Error::Change(_)))
-            && self.cluster.known().catalog.audit.log.is_none();
-        if is_new && !now.code.is_empty() && !is_early {
-            tracing::warn!("failed to archive audit records: {now}");
+    /// Stores the current error, and logs it only when it changes.
+    fn set_problem(&self, error: Option<&Error>) {
+        let problem =
+            error.filter(|error| !matches!(error, Error::Conflict)).map(Error::diagnostic).unwrap_or_default();
+        let is_new = std::mem::replace(&mut *self.problem.lock(), problem.clone()) != problem;
+        // These errors are expected in a new cluster, which starts without a log and below the required feature level.
+        let is_starting = matches!(error, Some(Error::NotReady | Error::Change(_)))
+            && self.cluster.snapshot().catalog.audit.log.is_none();
+        if is_new && !problem.code.is_empty() && !is_starting {
+            tracing::warn!("failed to archive audit records: {problem}");
         }
     }
 
-    async fn keep_witnessed(&self) {
-        let mut signed = None;
+    async fn witness_loop(&self) {
+        let mut signed_size = None;
         while !self.witnesses.is_empty() {
-            sleep(self.every).await;
+            sleep(self.interval).await;
             let Ok(log) = self.log().await else { continue };
-            if signed == Some(log.size()) {
+            if signed_size == Some(log.size()) {
                 continue;
             }
-            let (checkpoint, missing) = self.cosigned(&log).await;
+            let (checkpoint, missing) = self.cosign(&log).await;
             if missing.len() < self.witnesses.len() {
-                let written = self.archive.place.write(WITNESSED, checkpoint.to_string().into()).await;
-                signed = (written.is_ok() && missing.is_empty()).then(|| log.size());
+                let written = self.archive.storage.write(WITNESSED_FILE, checkpoint.to_string().into()).await;
+                signed_size = (written.is_ok() && missing.is_empty()).then(|| log.size());
             }
         }
     }
 
-    async fn keep_expiring(self: &Arc<Self>) {
-        sleep(2 * self.every).await;
+    async fn expiry_loop(self: &Arc<Self>) {
+        sleep(2 * self.interval).await;
         loop {
-            // That no log is open is said by the rounds, once it is wrong.
-            if let Err(why) = self.expire(now_ms()).await
-                && self.cluster.known().catalog.audit.log.is_some()
+            // If no log is open, the archive loop reports that once it is a problem.
+            if let Err(error) = self.expire(now_ms()).await
+                && self.cluster.snapshot().catalog.audit.log.is_some()
             {
-                tracing::warn!(%why, "failed to delete expired audit records");
+                tracing::warn!(why = %error, "failed to delete expired audit records");
             }
-            sleep(EXPIRE_EVERY).await;
+            sleep(EXPIRY_INTERVAL).await;
         }
     }
 
-    /// The log as the archive has it now.
+    /// Reads the log at the archive's current checkpoint.
     pub async fn log(&self) -> Result<Arc<Log>, Error> {
-        let opened = self.open().await?;
-        Ok(Arc::new(Log::at(&self.archive.place, self.published(&opened.key).await?).await?))
+        let session = self.open().await?;
+        Ok(Arc::new(Log::open(&self.archive.storage, self.published_checkpoint(&session.key).await?).await?))
     }
 
-    /// The log with all that has waited until now, as far as that can be done by the deadline; and whether it could not.
+    /// Archives all queued records, as far as the deadline allows. Returns the log, and `true` if records may still be
+    /// queued.
     pub async fn catch_up(self: &Arc<Self>, deadline: Instant) -> Result<(Arc<Log>, bool), Error> {
         loop {
-            match timeout_at(deadline, self.spawned(Vec::new())).await {
-                Ok(Ok(Round { more: true, .. }) | Err(Error::Overtaken)) => {}
+            match timeout_at(deadline, self.spawn_round(Vec::new())).await {
+                Ok(Ok(RoundOutcome { has_more: true, .. }) | Err(Error::Conflict)) => {}
                 Ok(Ok(round)) => return Ok((round.log, !round.is_drained)),
-                Ok(Err(damaged @ Error::Damaged { .. })) => return Err(damaged),
-                // What is in the archive can be read while nothing can be added to it.
+                Ok(Err(error @ Error::Corrupt { .. })) => return Err(error),
+                // The archive is still readable when appending fails.
                 Ok(Err(_)) | Err(_) => return Ok((self.log().await?, true)),
             }
         }
     }
 
-    /// Adds statements to the log. They can be in it twice.
-    pub async fn say(self: &Arc<Self>, said: Vec<Statement>) -> Result<(), Error> {
-        for _ in 0..ATTEMPTS {
-            match self.spawned(said.clone()).await {
-                Err(Error::Overtaken) => {}
-                done => return done.map(drop),
+    /// Appends statements to the log. A retry can append them twice.
+    pub async fn append_statements(self: &Arc<Self>, statements: Vec<Statement>) -> Result<(), Error> {
+        for _ in 0..MAX_APPEND_ATTEMPTS {
+            match self.spawn_round(statements.clone()).await {
+                Err(Error::Conflict) => {}
+                result => return result.map(drop),
             }
         }
-        Err(Error::Overtaken)
+        Err(Error::Conflict)
     }
 
-    /// A log's checkpoint, signed by the witnesses that do; and the names of the others.
-    pub async fn cosigned(&self, log: &Log) -> (Checkpoint, Vec<String>) {
-        witnesses::cosigned(&self.witnesses, log).await
+    /// Returns the log's checkpoint with the witnesses' signatures, and the names of the witnesses that did not sign.
+    pub async fn cosign(&self, log: &Log) -> (Checkpoint, Vec<String>) {
+        witnesses::cosign(&self.witnesses, log).await
     }
 
-    /// A round that goes on when its caller leaves, so that no files are left behind.
-    async fn spawned(self: &Arc<Self>, said: Vec<Statement>) -> Result<Round, Error> {
-        let _waiting = self.priority.wait();
-        // Callers that have left start none.
-        drop(self.turn.lock().await);
+    /// Runs a round in its own task, so that cancellation leaves no orphaned files.
+    async fn spawn_round(self: &Arc<Self>, statements: Vec<Statement>) -> Result<RoundOutcome, Error> {
+        let _boost = self.priority.boost();
+        // Wait for the current round here, so that a caller that is canceled meanwhile starts no round.
+        drop(self.round_lock.lock().await);
         let archiver = Arc::clone(self);
-        tokio::spawn(async move { archiver.round(said).await }).await?
+        tokio::spawn(async move { archiver.run_round(statements).await }).await?
     }
 }

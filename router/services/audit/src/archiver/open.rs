@@ -1,9 +1,9 @@
-//! Finds the log that the cluster records into, or opens it; and makes sure that the archive has all that was decided.
+//! Finds or opens the cluster's audit log, and ensures that the archive contains every committed entry.
 
-use dnc_cluster::decide::{self, ChangeError};
-use dnc_cluster::{can_answer, predecessor};
+use dnc_cluster::commit::{self, ChangeError};
+use dnc_cluster::{can_serve, predecessor};
 use dnc_core::audit;
-use dnc_core::catalog::{Change, Clue, Refusal};
+use dnc_core::catalog::{CatalogRejection, Change, PredecessorClue};
 use dnc_proof::checkpoint::Checkpoint;
 use dnc_proof::entry::{Entry, Statement};
 use dnc_proof::merkle::{self, Tree};
@@ -13,17 +13,17 @@ use dnc_proof::tiles::Edge;
 use super::Archiver;
 use super::head::Head;
 use crate::Error;
-use crate::archive::log::{self, CHECKPOINT};
+use crate::archive::log::{self, CHECKPOINT_FILE};
 use crate::archive::name::BlockName;
-use crate::archive::{Log, OWNER, PUBLIC_KEY, keys};
+use crate::archive::{Log, OWNER_FILE, PUBLIC_KEY_FILE, keys};
 
-/// The open log.
-pub struct Opened {
-    /// What signs it.
+/// The identity of the currently open log.
+pub struct LogSession {
+    /// Signs the log's checkpoints.
     pub key: SigningKey,
-    /// The revision at which it was opened.
+    /// The catalog revision at which the log was opened.
     pub since: u64,
-    /// The id of this cluster.
+    /// This cluster's ID, in hex.
     pub cluster: String,
 }
 
@@ -32,95 +32,103 @@ pub struct Opened {
 impl Archiver {
     /// The ID of the cluster that owns the archive.
     pub async fn owner(&self) -> Result<Option<String>, Error> {
-        Ok(self.archive.place.read(OWNER).await?.map(|id| String::from_utf8_lossy(&id).trim().to_owned()))
+        Ok(self.archive.storage.read(OWNER_FILE).await?.map(|id| String::from_utf8_lossy(&id).trim().to_owned()))
     }
 
-    /// The open log, if this router's archive is that log's. If none is open, it is opened with this archive.
-    pub(super) async fn open(&self) -> Result<Opened, Error> {
-        let known = self.cluster.known();
-        let catalog = &known.catalog;
-        let founding = catalog.founding.as_ref().filter(|_| can_answer(catalog)).ok_or(Error::NotReady)?;
+    /// Returns the open log, or opens one in this router's archive. Fails if the archive belongs to another log or
+    /// cluster.
+    pub(super) async fn open(&self) -> Result<LogSession, Error> {
+        let snapshot = self.cluster.snapshot();
+        let catalog = &snapshot.catalog;
+        let bootstrap = catalog.bootstrap.as_ref().filter(|_| can_serve(catalog)).ok_or(Error::NotReady)?;
         if catalog.level < audit::LEVEL {
-            return Err(ChangeError::Refused(Refusal::LevelTooLow { now: catalog.level, needed: audit::LEVEL }).into());
+            return Err(ChangeError::Rejected(CatalogRejection::LevelTooLow {
+                now: catalog.level,
+                needed: audit::LEVEL,
+            })
+            .into());
         }
-        let (place, cluster) = (&self.archive.place, format!("{:032x}", founding.cluster));
+        let (storage, cluster) = (&self.archive.storage, format!("{:032x}", bootstrap.cluster));
         let owner = self.owner().await?;
-        // Before a take-over, which removes the only sign of the other cluster.
+        // Report the predecessor before a takeover, which removes the only trace of that cluster.
         if let Some(other) = owner.as_deref().and_then(|id| u128::from_str_radix(id, 16).ok())
             && catalog.audit.log.is_none()
         {
-            predecessor::report(&self.cluster, other, Clue::Archive).await?;
+            predecessor::report(&self.cluster, other, PredecessorClue::Archive).await?;
         }
-        let signing = self.archive.keys.signing().await?;
+        let signing_key = self.archive.keys.read_signing_key().await?;
         if let Some(other) = owner.as_ref().filter(|owner| **owner != cluster)
             && (*other != self.take_over || catalog.audit.log.is_some())
         {
             return Err(Error::OtherCluster(other.clone()));
         }
         if let Some(open) = &catalog.audit.log {
-            let key = signing.filter(|key| owner.is_some() && key.public().to_string() == open.key);
-            return Ok(Opened { key: key.ok_or(Error::OtherArchive)?, since: open.since, cluster });
+            let key = signing_key.filter(|key| owner.is_some() && key.public().to_string() == open.key);
+            return Ok(LogSession { key: key.ok_or(Error::OtherArchive)?, since: open.since, cluster });
         }
-        let key = match signing {
-            Some(key) => self.continuing_key(key, &cluster).await?,
-            None if owner.is_some() => return Err(Error::missing(self.archive.keys.place.name(keys::SIGNING))),
-            None => self.archive.keys.create_signing().await?,
+        let key = match signing_key {
+            Some(key) => self.reuse_or_rotate_key(key, &cluster).await?,
+            None if owner.is_some() => {
+                return Err(Error::missing(self.archive.keys.storage.full_path(keys::SIGNING_KEY_FILE)));
+            }
+            None => self.archive.keys.create_signing_key().await?,
         };
-        place.write(PUBLIC_KEY, format!("{}\n", key.public()).into()).await?;
-        place.write(OWNER, format!("{cluster}\n").into()).await?;
+        storage.write(PUBLIC_KEY_FILE, format!("{}\n", key.public()).into()).await?;
+        storage.write(OWNER_FILE, format!("{cluster}\n").into()).await?;
         let change = Change::OpenAudit { key: key.public().to_string() };
-        let (_, known) = decide::propose(&self.cluster, &change, decide::deadline()).await?;
+        let (_, snapshot) = commit::propose(&self.cluster, &change, commit::deadline()).await?;
         tracing::info!(key = %key.public(), "audit log opened");
-        self.note(None);
-        Ok(Opened { key, since: known.catalog.audit.log.as_ref().ok_or(Error::Closed)?.since, cluster })
+        self.set_problem(None);
+        Ok(LogSession { key, since: snapshot.catalog.audit.log.as_ref().ok_or(Error::Closed)?.since, cluster })
     }
 
-    /// The log as the archive has it.
-    pub(super) async fn published(&self, key: &SigningKey) -> Result<Checkpoint, Error> {
-        let published = log::checkpoint(&self.archive.place, CHECKPOINT, key.public()).await?;
+    /// Returns the archive's checkpoint, or that of an empty log if there is none.
+    pub(super) async fn published_checkpoint(&self, key: &SigningKey) -> Result<Checkpoint, Error> {
+        let published = log::read_checkpoint(&self.archive.storage, CHECKPOINT_FILE, key.public()).await?;
         Ok(published.unwrap_or_else(|| Checkpoint::sign(Tree::default(), key)))
     }
 
-    /// The log with all that the head has decided, which is written into the archive now if it is not there.
+    /// Returns the log with every entry that `head` has committed, and first publishes any that the archive lacks.
     ///
-    /// The archive counts instead if it is another log's, or if it is ahead: then the head's shard was recovered without a majority, or
-    /// another router has gone on meanwhile. An archive that lacks what came before the head's last entries is not added to, unless the
-    /// log was opened anew.
-    pub(super) async fn complete(&self, head: &Head, opened: &Opened) -> Result<Log, Error> {
-        if head.since > opened.since {
-            return Err(Error::Overtaken);
+    /// The archive takes precedence if the head belongs to another log, or if the archive is ahead. It is ahead if the
+    /// head's shard was recovered without a majority, or if another router has appended since. Fails if the archive
+    /// lacks what precedes the head's last entries, unless the log was reopened.
+    pub(super) async fn publish_committed(&self, head: &Head, session: &LogSession) -> Result<Log, Error> {
+        if head.since > session.since {
+            return Err(Error::Conflict);
         }
-        let (place, published) = (&self.archive.place, self.published(&opened.key).await?);
-        let (has, decided) = (published.tree(), head.tree);
-        if head.key != opened.key.public().to_string() || has == decided || has.size > decided.size {
-            return Log::at(place, published).await;
+        let (storage, published) = (&self.archive.storage, self.published_checkpoint(&session.key).await?);
+        let (archived, committed) = (published.tree(), head.tree);
+        if head.key != session.key.public().to_string() || archived == committed || archived.size > committed.size {
+            return Log::open(storage, published).await;
         }
         match self.edge_before(head).await? {
-            Some(edge) => Log::publish(place, edge, &head.entries, &opened.key).await,
-            None if head.since != opened.since => Log::at(place, published).await,
+            Some(edge) => Log::publish(storage, edge, &head.entries, &session.key).await,
+            None if head.since != session.since => Log::open(storage, published).await,
             None => {
-                let why = format!(
+                let reason = format!(
                     "the log has {} entries, but the archive has only {}; restore the newest copy, or run `dnc audit close` \
                      to continue from this one under a new key",
-                    decided.size, has.size
+                    committed.size, archived.size
                 );
-                Err(Error::damaged(CHECKPOINT, why))
+                Err(Error::corrupt(CHECKPOINT_FILE, reason))
             }
         }
     }
 
-    /// The log before the head's last entries, unless the archive lacks it or the blocks of those entries.
+    /// Returns the tree's edge before the head's last entries, or `None` if the archive lacks it or the blocks of those
+    /// entries.
     pub(super) async fn edge_before(&self, head: &Head) -> Result<Option<Edge>, Error> {
         if let Some(last) = head.entries.last()
-            && let Some(Statement::Block(block)) = Entry::decode(last.as_bytes()).map(|entry| entry.says)
+            && let Some(Statement::Block(block)) = Entry::decode(last.as_bytes()).map(|entry| entry.statement)
         {
-            let name = BlockName::new(block.shelf, head.tree.size - 1, &merkle::leaf(last.as_bytes()));
-            if self.archive.place.read_range(&name.path(), 0..1).await?.is_none() {
+            let name = BlockName::new(block.partition, head.tree.size - 1, &merkle::leaf(last.as_bytes()));
+            if self.archive.storage.read_range(&name.path(), 0..1).await?.is_none() {
                 return Ok(None);
             }
         }
-        match log::edge(&self.archive.place, &head.before).await {
-            Err(Error::Damaged { .. }) => Ok(None),
+        match log::read_edge(&self.archive.storage, &head.before).await {
+            Err(Error::Corrupt { .. }) => Ok(None),
             edge => edge.map(Some),
         }
     }

@@ -1,54 +1,55 @@
-//! Who gets a processor first. Sealing a block takes as long as thousands of checks, so rounds leave it to them for as long as the archive
-//! keeps up that way. With a backlog they take their share: to fall behind for good would end in dropped records.
+//! The CPU priority of archiving. Sealing a block takes as long as thousands of checks, so archiving yields the CPU to
+//! checks as long as it keeps up. With a backlog it runs at normal priority, because falling behind permanently would
+//! drop records.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use crate::Error;
 
-/// Such a thread gets a tenth of a processor that another one wants too.
+/// A thread with this niceness gets about 10% of a contended CPU.
 #[cfg(target_os = "linux")]
 const NICENESS: i32 = 10;
 
-/// The priority of rounds: low, unless there is a backlog or somebody waits.
+/// The priority of archiving rounds: low, unless there is a backlog or a request is waiting for a round.
 #[derive(Default)]
 pub struct Priority {
     has_backlog: AtomicBool,
-    waiting: AtomicUsize,
+    boosts: AtomicUsize,
 }
 
-/// Somebody waits for a round, as long as this lives.
-pub struct Waiting<'a>(&'a Priority);
+/// Keeps rounds at normal priority until it is dropped.
+pub struct BoostGuard<'a>(&'a Priority);
 
 // === impl Priority ===
 
 impl Priority {
-    /// Notes what a round has found.
+    /// Records whether the latest round found a backlog.
     pub fn set_backlog(&self, has_backlog: bool) {
         self.has_backlog.store(has_backlog, Ordering::Relaxed);
     }
 
-    /// Raises it, also for what is left of the round that is under way.
-    pub fn wait(&self) -> Waiting<'_> {
-        self.waiting.fetch_add(1, Ordering::Relaxed);
-        Waiting(self)
+    /// Raises the priority, including for the remaining steps of the round in progress.
+    pub fn boost(&self) -> BoostGuard<'_> {
+        self.boosts.fetch_add(1, Ordering::Relaxed);
+        BoostGuard(self)
     }
 
-    /// Does work that blocks.
-    pub async fn compute<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, Error> {
-        let is_low = !self.has_backlog.load(Ordering::Relaxed) && self.waiting.load(Ordering::Relaxed) == 0;
-        Ok(tokio::task::spawn_blocking(move || if is_low { lowered(work) } else { work() }).await?)
+    /// Runs CPU-bound work on a blocking thread at the current priority.
+    pub async fn run_blocking<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, Error> {
+        let is_low = !self.has_backlog.load(Ordering::Relaxed) && self.boosts.load(Ordering::Relaxed) == 0;
+        Ok(tokio::task::spawn_blocking(move || if is_low { run_at_low_priority(work) } else { work() }).await?)
     }
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for BoostGuard<'_> {
     fn drop(&mut self) {
-        self.0.waiting.fetch_sub(1, Ordering::Relaxed);
+        self.0.boosts.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
-/// Works on a thread of its own, for none can raise its priority again. Only Linux has a priority for each thread; elsewhere, and
-/// where it is refused, the work is done all the same.
-fn lowered<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+/// Runs `work` on a new thread, because a thread cannot raise its priority again. Only Linux has per-thread priorities.
+/// On other systems, or if the call fails, the work runs at normal priority.
+fn run_at_low_priority<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     std::thread::scope(|scope| {
         let thread = scope.spawn(|| {
             #[cfg(target_os = "linux")]
@@ -64,16 +65,19 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn work_has_a_low_priority_unless_there_is_a_backlog_or_somebody_waits() {
-        let niceness = || rustix::process::getpriority_process(None).expect("a thread has one");
+    async fn priority_is_low_unless_backlogged_or_boosted() {
+        let niceness = || rustix::process::getpriority_process(None).expect("every thread has a priority");
         let (priority, normal) = (Priority::default(), niceness());
-        let (now, low) = (async || priority.compute(niceness).await.expect("done"), (normal + NICENESS).min(19));
-        assert_eq!(now().await, low);
-        let waiting = priority.wait();
-        assert_eq!(now().await, normal);
-        drop(waiting);
-        assert_eq!(now().await, low);
+        let (current, low) = (
+            async || priority.run_blocking(niceness).await.expect("the work should finish"),
+            (normal + NICENESS).min(19),
+        );
+        assert_eq!(current().await, low);
+        let guard = priority.boost();
+        assert_eq!(current().await, normal);
+        drop(guard);
+        assert_eq!(current().await, low);
         priority.set_backlog(true);
-        assert_eq!(now().await, normal);
+        assert_eq!(current().await, normal);
     }
 }

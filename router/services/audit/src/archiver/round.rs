@@ -1,7 +1,7 @@
-//! One round: from what waits to a signed checkpoint.
+//! One archiving round, from queued records to a signed checkpoint.
 //!
-//! Blocks and their keys are written, then the head is replaced, which decides; then tiles and checkpoint are written, and only then are
-//! the journals trimmed. A router can die between any two of these, and no record is lost or is in the log twice.
+//! A round writes the blocks and their keys, commits by replacing the head, writes the tiles and the checkpoint, and
+//! only then trims the journals. A router can crash between any two steps without losing or duplicating a record.
 
 use std::sync::Arc;
 
@@ -10,156 +10,165 @@ use dnc_core::catalog::Change;
 use dnc_core::command::ShardCommand;
 use dnc_core::ids::ShardId;
 use dnc_planted::Bug;
-use dnc_proof::block::{self, Sealed};
-use dnc_proof::entry::{BlockEntry, Entry, Shelf, Statement};
+use dnc_proof::block::{self, SealedBlock};
+use dnc_proof::entry::{BlockEntry, Entry, Partition, Statement};
 use dnc_proof::merkle;
 use dnc_proof::records::Records;
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::time::Instant;
 
 use super::Archiver;
-use super::gather::{self, Gathered};
-use super::head::{ASK, Head};
-use super::open::Opened;
+use super::gather::{self, RoundContents};
+use super::head::{Head, SHARD_TIMEOUT};
+use super::open::LogSession;
 use crate::archive::Log;
 use crate::archive::name::BlockName;
-use crate::words::moment;
+use crate::convert::timestamp;
 use crate::{Error, telemetry};
 
-/// Blocks that are sealed and written at a time.
-const AT_ONCE: usize = 4;
+/// How many blocks are sealed and written concurrently.
+const MAX_CONCURRENT_WRITES: usize = 4;
 
-/// What came of a round.
-pub struct Round {
-    /// The log by then.
+/// The result of an archiving round.
+pub struct RoundOutcome {
+    /// The log after the round.
     pub log: Arc<Log>,
-    /// Records that it has added.
+    /// The number of records archived.
     pub records: usize,
-    /// Whether another one would find more.
-    pub more: bool,
-    /// Whether all that waited when it began is in the log.
+    /// Whether more records are queued for another round.
+    pub has_more: bool,
+    /// Whether everything that was queued when the round started is now in the log.
     pub is_drained: bool,
 }
 
 // === impl Archiver ===
 
 impl Archiver {
-    /// Adds what waits to the log, and these statements.
-    pub(super) async fn round(&self, mut said: Vec<Statement>) -> Result<Round, Error> {
-        let _turn = self.turn.lock().await;
-        let opened = self.open().await?;
+    /// Appends the queued records and `statements` to the log.
+    pub(super) async fn run_round(&self, mut statements: Vec<Statement>) -> Result<RoundOutcome, Error> {
+        let _guard = self.round_lock.lock().await;
+        let session = self.open().await?;
         let before = Head::read(&self.cluster).await?;
-        let mut log = self.complete(&before, &opened).await?;
+        let mut log = self.publish_committed(&before, &session).await?;
         let mut head = before.clone();
-        if head.since != opened.since {
-            let gap = self.gap_before(&head, &log, &opened).await?;
-            said.splice(..0, [Statement::Opened { cluster: opened.cluster.clone() }].into_iter().chain(gap));
+        if head.since != session.since {
+            let gap = self.gap_before(&head, &log, &session).await?;
+            statements.splice(..0, [Statement::Opened { cluster: session.cluster.clone() }].into_iter().chain(gap));
             if log.checkpoint().tree() != head.tree {
-                // What was taken last may be in no archive: twice is better than not at all.
+                // The last round's records may not be in any archive. Archive them again: a duplicate is better than a
+                // loss.
                 (head.taken, head.revision) = Default::default();
                 head.runs = head.runs_before.clone();
             }
         }
         let now = now_ms();
-        let journals = gather::read(&self.cluster, self.cluster.known().catalog.shard_map.shards()).await;
-        self.priority.set_backlog(journals.have_backlog(self.room));
-        let known = self.cluster.known();
-        let gathering = self.priority.compute(move || {
-            gather::gather(&mut head, journals, &known.catalog, said, now).map(|gathered| (head, gathered))
+        let journals = gather::read_journals(&self.cluster, self.cluster.snapshot().catalog.shard_map.shards()).await;
+        self.priority.set_backlog(journals.has_backlog(self.max_queued_bytes));
+        let snapshot = self.cluster.snapshot();
+        let task = self.priority.run_blocking(move || {
+            gather::gather(&mut head, journals, &snapshot.catalog, statements, now).map(|contents| (head, contents))
         });
-        let (mut head, Gathered { blocks, said, to_trim, more, is_drained }) = gathering.await??;
+        let (mut head, RoundContents { blocks, statements, to_trim, has_more, is_drained }) = task.await??;
         let records = blocks.iter().map(|(_, records)| records.len()).sum();
         if dnc_planted::is(Bug::TrimBeforeArchive) {
-            self.forget(&to_trim, &head).await;
+            self.trim_archived(&to_trim, &head).await;
         }
-        if head != before || !said.is_empty() {
-            (head.key, head.since) = (opened.key.public().to_string(), opened.since);
+        if head != before || !statements.is_empty() {
+            (head.key, head.since) = (session.key.public().to_string(), session.since);
             (head.by, head.at_ms, head.runs_before) = (self.id, now, before.runs);
             head.drained_ms = if is_drained { now } else { head.drained_ms };
-            log = self.append(&mut head, log, &opened, blocks, &said).await?;
-            let gaps = said.iter().filter_map(|said| if let Statement::Gap(gap) = said { Some(gap) } else { None });
-            telemetry::gaps(gaps.inspect(|gap| tracing::warn!("gap in the audit log: {gap}")).count() as u64);
+            log = self.append(&mut head, log, &session, blocks, &statements).await?;
+            let gaps = statements
+                .iter()
+                .filter_map(|statements| if let Statement::Gap(gap) = statements { Some(gap) } else { None });
+            telemetry::count_gaps(gaps.inspect(|gap| tracing::warn!("gap in the audit log: {gap}")).count() as u64);
         }
-        telemetry::archived(if is_drained { now } else { head.drained_ms });
-        self.forget(&to_trim, &head).await;
-        Ok(Round { log: Arc::new(log), records, more, is_drained })
+        telemetry::set_archived_time(if is_drained { now } else { head.drained_ms });
+        self.trim_archived(&to_trim, &head).await;
+        Ok(RoundOutcome { log: Arc::new(log), records, has_more, is_drained })
     }
 
     async fn append(
         &self,
         head: &mut Head,
         log: Log,
-        opened: &Opened,
-        blocks: Vec<(Shelf, Records)>,
-        said: &[Statement],
+        session: &LogSession,
+        blocks: Vec<(Partition, Records)>,
+        statements: &[Statement],
     ) -> Result<Log, Error> {
-        let at = moment(head.at_ms);
-        // Statements come first: that a day has expired must not be taken to cover a block of this round.
-        let mut entries: Vec<String> = said.iter().map(|says| Entry { at, says: says.clone() }.encode()).collect();
+        let at = timestamp(head.at_ms);
+        // Statements come first, so that an expiry does not apply to the blocks of this round.
+        let mut entries: Vec<String> =
+            statements.iter().map(|statement| Entry { at, statement: statement.clone() }.encode()).collect();
         let indexes = log.size() + entries.len() as u64..;
-        let written = indexes.zip(blocks).map(|(index, (shelf, records))| self.write(index, at, shelf, records));
-        let written: Vec<_> = stream::iter(written.collect::<Vec<_>>()).buffered(AT_ONCE).try_collect().await?;
-        let (names, of_blocks): (Vec<_>, Vec<_>) = written.into_iter().unzip();
-        entries.extend(of_blocks);
+        let written =
+            indexes.zip(blocks).map(|(index, (partition, records))| self.write_block(index, at, partition, records));
+        let written: Vec<_> =
+            stream::iter(written.collect::<Vec<_>>()).buffered(MAX_CONCURRENT_WRITES).try_collect().await?;
+        let (names, block_entries): (Vec<_>, Vec<_>) = written.into_iter().unzip();
+        entries.extend(block_entries);
         let mut edge = log.edge().clone();
         entries.iter().for_each(|entry| drop(edge.push(entry.as_bytes())));
         (head.before, head.tree, head.entries) = (log.checkpoint().tree(), edge.tree(), entries);
         match head.write(&self.cluster).await {
             Ok(()) if head.entries.is_empty() => Ok(log),
             Ok(()) => {
-                let log = Log::publish(&self.archive.place, log.edge().clone(), &head.entries, &opened.key).await?;
+                let log = Log::publish(&self.archive.storage, log.edge().clone(), &head.entries, &session.key).await?;
                 match Head::read(&self.cluster).await {
-                    // Another router has gone on while this one wrote, and its checkpoint may be overwritten.
-                    Ok(now) if now.tree != head.tree => self.complete(&now, opened).await,
+                    // Another router appended during the write, and this router may have overwritten its newer
+                    // checkpoint.
+                    Ok(current) if current.tree != head.tree => self.publish_committed(&current, session).await,
                     _ => Ok(log),
                 }
             }
-            Err(Error::Overtaken) => self.withdraw(names, opened).await.and(Err(Error::Overtaken)),
-            Err(why) => Err(why),
+            Err(Error::Conflict) => self.delete_orphans(names, session).await.and(Err(Error::Conflict)),
+            Err(error) => Err(error),
         }
     }
 
-    /// Seals a block, and writes it and its key. Its name and its entry.
-    async fn write(
+    /// Seals a block, and writes it and its key. Returns its name and its encoded log entry.
+    async fn write_block(
         &self,
         index: u64,
         at: jiff::Timestamp,
-        shelf: Shelf,
+        partition: Partition,
         records: Records,
     ) -> Result<(BlockName, String), Error> {
-        let sealing = self.priority.compute(move || {
+        let task = self.priority.run_blocking(move || {
             let sealed = block::seal(&records, rand::random());
             (merkle::sha256(&sealed.file), sealed)
         });
-        let (sha256, Sealed { file, key, tree }) = sealing.await?;
-        let block = BlockEntry { shelf: shelf.clone(), records: tree.size, root: tree.root, sha256 };
-        let entry = Entry { at, says: Statement::Block(block) }.encode();
-        let name = BlockName::new(shelf, index, &merkle::leaf(entry.as_bytes()));
-        self.archive.place.write(&name.path(), file).await?;
-        self.archive.keys.create_key(&name, 0, &key).await?;
+        let (sha256, SealedBlock { file, key, tree }) = task.await?;
+        let block = BlockEntry { partition: partition.clone(), records: tree.size, root: tree.root, sha256 };
+        let entry = Entry { at, statement: Statement::Block(block) }.encode();
+        let name = BlockName::new(partition, index, &merkle::leaf(entry.as_bytes()));
+        self.archive.storage.write(&name.path(), file).await?;
+        self.archive.keys.create_block_key(&name, 0, &key).await?;
         Ok((name, entry))
     }
 
-    /// Deletes the blocks of a round that came second. The log is asked, for an attempt whose answer was lost may have come first.
-    async fn withdraw(&self, names: Vec<BlockName>, opened: &Opened) -> Result<(), Error> {
-        let log = self.complete(&Head::read(&self.cluster).await?, opened).await?;
+    /// Deletes the blocks of a round that lost the race. Checks the log first, because an attempt whose response was
+    /// lost may have won.
+    async fn delete_orphans(&self, names: Vec<BlockName>, session: &LogSession) -> Result<(), Error> {
+        let log = self.publish_committed(&Head::read(&self.cluster).await?, session).await?;
         for name in names {
-            if !log.has(&name).await? {
-                self.archive.delete(&name, &[0]).await?;
+            if !log.contains(&name).await? {
+                self.archive.delete_block(&name, &[0]).await?;
             }
         }
         Ok(())
     }
 
-    /// Has the shards and the catalog forget what is in the archive. What fails is found again in the next round.
-    async fn forget(&self, journals: &[ShardId], head: &Head) {
-        let trim_of = |shard: &ShardId| Some((*shard, ShardCommand::Trim { through: *head.taken.get(shard)? }));
-        let (trims, through): (Vec<_>, _) = (journals.iter().filter_map(trim_of).collect(), head.revision);
-        let trim =
-            |(shard, command)| async move { _ = self.cluster.write(shard, &command, Instant::now() + ASK).await };
-        stream::iter(trims).for_each_concurrent(AT_ONCE * 4, trim).await;
-        if self.cluster.known().catalog.audit.waiting.keys().next().is_some_and(|oldest| *oldest <= through) {
-            let _ = self.cluster.propose(&Change::Archived { through }, ASK).await;
+    /// Removes archived entries from the journals and the catalog. The next round retries any failures.
+    async fn trim_archived(&self, journals: &[ShardId], head: &Head) {
+        let trim_command = |shard: &ShardId| Some((*shard, ShardCommand::Trim { through: *head.taken.get(shard)? }));
+        let (trims, through): (Vec<_>, _) = (journals.iter().filter_map(trim_command).collect(), head.revision);
+        let trim = |(shard, command)| async move {
+            _ = self.cluster.write(shard, &command, Instant::now() + SHARD_TIMEOUT).await
+        };
+        stream::iter(trims).for_each_concurrent(MAX_CONCURRENT_WRITES * 4, trim).await;
+        if self.cluster.snapshot().catalog.audit.waiting.keys().next().is_some_and(|oldest| *oldest <= through) {
+            let _ = self.cluster.propose(&Change::Archived { through }, SHARD_TIMEOUT).await;
         }
     }
 }

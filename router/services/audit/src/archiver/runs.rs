@@ -1,30 +1,31 @@
-//! Which records of which routers are in the log, and so which are missing: pure.
+//! Tracks which records of each router are archived, to detect duplicates and gaps. Does no I/O.
 //!
-//! A router counts its records. Its batches can come twice, and, through different shards, out of order.
+//! A run is the lifetime of one router process, which numbers its records consecutively. Its batches can arrive twice
+//! and, through different shards, out of order.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 use dnc_planted::Bug;
-use dnc_proof::entry::{Cause, Gap, Statement};
+use dnc_proof::entry::{Gap, GapCause, Statement};
 use serde::{Deserialize, Serialize};
 
+use crate::convert::timestamp;
 use crate::record::batch::Batch;
-use crate::words::moment;
 
-/// A router that has said nothing for so long, which is three heartbeats, has left a gap.
-const SILENT_MS: u64 = 15_000;
-/// Runs that are over are remembered, so many at most, in case a batch of theirs comes again.
-const MAX_OVER: usize = 500;
+/// A gap is logged for a router that has sent nothing for this long (3 heartbeats).
+const SILENCE_TIMEOUT_MS: u64 = 15_000;
+/// How many ended or silent runs are remembered, in case one of their batches arrives again.
+const MAX_INACTIVE_RUNS: usize = 500;
 
-/// All runs that were heard of lately.
+/// The recently seen runs, by ID.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Runs(BTreeMap<u128, Run>);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Run {
     router: String,
-    /// Its records so far, the missing ones included.
+    /// The number of records so far, including missing ones.
     end: u64,
     through_ms: u64,
     missing: Vec<Hole>,
@@ -39,32 +40,35 @@ enum State {
     Silent,
 }
 
-/// Records before those of a batch that has come.
+/// A range of records that have not arrived, although a later batch has.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Hole {
     records: Range<u64>,
     from_ms: u64,
     until_ms: u64,
-    /// How often all journals were read since. The first time, its shard may have been read before it was written there.
-    looked: u8,
+    /// How many times all journals have been read since the hole appeared. Once is not enough to declare a loss: that
+    /// pass may have read a shard just before the batch was written to it.
+    #[serde(rename = "looked")]
+    passes: u8,
 }
 
 // === impl Runs ===
 
 impl Runs {
-    /// Whether a batch is new. What the log is to say because of it is added to `said`.
-    pub fn take(&mut self, batch: &Batch, said: &mut Vec<Statement>) -> bool {
+    /// Registers a batch, and returns `false` if it is a duplicate. Adds any resulting gap or resumption to
+    /// `statements`.
+    pub fn accept(&mut self, batch: &Batch, statements: &mut Vec<Statement>) -> bool {
         let run = self.0.entry(batch.run).or_insert_with(|| Run { router: batch.router.clone(), ..Run::default() });
-        if !run.fill(batch) {
+        if !run.mark_received(batch) {
             return false;
         }
         if let Some(dropped) = batch.dropped {
             let times = (dropped.from_ms, Some(dropped.until_ms));
-            said.push(run.gap(batch.run, Cause::Dropped, times, batch.first, Some(dropped.records)));
+            statements.push(run.gap(batch.run, GapCause::Dropped, times, batch.first, Some(dropped.records)));
         }
         if batch.through_ms > run.through_ms || batch.is_last {
             if run.state == State::Silent {
-                said.push(Statement::Resumed { run: format!("{:032x}", batch.run) });
+                statements.push(Statement::Resumed { run: format!("{:032x}", batch.run) });
             }
             run.through_ms = run.through_ms.max(batch.through_ms);
             run.state = if batch.is_last || run.state == State::Ended { State::Ended } else { State::Live };
@@ -72,53 +76,64 @@ impl Runs {
         true
     }
 
-    /// Names what is missing, after all that was in the journals at this time was taken.
-    pub fn settle(&mut self, now_ms: u64, said: &mut Vec<Statement>) {
+    /// Adds gaps for lost records and silent routers. Call it only after accepting everything that was in the journals
+    /// at `now_ms`.
+    pub fn detect_gaps(&mut self, now_ms: u64, statements: &mut Vec<Statement>) {
         for (id, run) in &mut self.0 {
-            for hole in run.missing.iter().filter(|hole| hole.looked == 1) {
+            for hole in run.missing.iter().filter(|hole| hole.passes == 1) {
                 let Hole { records: Range { start, end }, from_ms, until_ms, .. } = *hole;
-                said.push(run.gap(*id, Cause::Lost, (from_ms, Some(until_ms)), start, Some(end - start)));
+                statements.push(run.gap(*id, GapCause::Lost, (from_ms, Some(until_ms)), start, Some(end - start)));
             }
-            run.missing.iter_mut().for_each(|hole| hole.looked = (hole.looked + 1).min(2));
-            if run.state == State::Live && now_ms.saturating_sub(run.through_ms) > SILENT_MS {
+            run.missing.iter_mut().for_each(|hole| hole.passes = (hole.passes + 1).min(2));
+            if run.state == State::Live && now_ms.saturating_sub(run.through_ms) > SILENCE_TIMEOUT_MS {
                 run.state = State::Silent;
-                if !dnc_planted::is(Bug::GapNotNamed) {
-                    said.push(run.gap(*id, Cause::Silent, (run.through_ms, None), run.end, None));
+                if !dnc_planted::is(Bug::GapNotReported) {
+                    statements.push(run.gap(*id, GapCause::Silent, (run.through_ms, None), run.end, None));
                 }
             }
         }
-        let over = self.0.iter().filter(|(_, run)| run.state != State::Live);
-        let mut over: Vec<(u64, u128)> = over.map(|(id, run)| (run.through_ms, *id)).collect();
-        over.sort_unstable();
-        over.iter().rev().skip(MAX_OVER).for_each(|(_, id)| _ = self.0.remove(id));
+        let inactive = self.0.iter().filter(|(_, run)| run.state != State::Live);
+        let mut inactive: Vec<(u64, u128)> = inactive.map(|(id, run)| (run.through_ms, *id)).collect();
+        inactive.sort_unstable();
+        inactive.iter().rev().skip(MAX_INACTIVE_RUNS).for_each(|(_, id)| _ = self.0.remove(id));
     }
 }
 
 // === impl Run ===
 
 impl Run {
-    /// Whether the records of a batch were not there yet.
-    fn fill(&mut self, batch: &Batch) -> bool {
+    /// Marks the batch's records as received. Returns `false` if they already were.
+    fn mark_received(&mut self, batch: &Batch) -> bool {
         if batch.first >= self.end {
             if batch.first > self.end {
                 let (records, from_ms, until_ms) = (self.end..batch.first, self.through_ms, batch.through_ms);
-                self.missing.push(Hole { records, from_ms, until_ms, looked: 0 });
+                self.missing.push(Hole { records, from_ms, until_ms, passes: 0 });
             }
             self.end = batch.end;
             return true;
         }
-        let holds = |hole: &Hole| hole.records.start <= batch.first && batch.end <= hole.records.end;
-        let Some(at) = self.missing.iter().position(holds).filter(|_| batch.first < batch.end) else { return false };
-        let hole = self.missing.remove(at);
+        let contains_batch = |hole: &Hole| hole.records.start <= batch.first && batch.end <= hole.records.end;
+        let Some(index) = self.missing.iter().position(contains_batch).filter(|_| batch.first < batch.end) else {
+            return false;
+        };
+        let hole = self.missing.remove(index);
         let before = Hole { records: hole.records.start..batch.first, until_ms: batch.through_ms, ..hole };
         let after = Hole { records: batch.end..hole.records.end, from_ms: batch.through_ms, ..hole };
         self.missing.extend([before, after].into_iter().filter(|hole| !hole.records.is_empty()));
         true
     }
 
-    fn gap(&self, id: u128, cause: Cause, times: (u64, Option<u64>), after: u64, records: Option<u64>) -> Statement {
+    fn gap(&self, id: u128, cause: GapCause, times: (u64, Option<u64>), after: u64, records: Option<u64>) -> Statement {
         let (router, run) = (self.router.clone(), format!("{id:032x}"));
-        Statement::Gap(Gap { cause, router, run, from: moment(times.0), until: times.1.map(moment), after, records })
+        Statement::Gap(Gap {
+            cause,
+            router,
+            run,
+            from: timestamp(times.0),
+            until: times.1.map(timestamp),
+            after,
+            records,
+        })
     }
 }
 
@@ -130,47 +145,47 @@ mod tests {
         Batch { run: 1, first: records.start, end: records.end, through_ms, ..Batch::default() }
     }
 
-    fn gaps(said: &[Statement]) -> Vec<(Cause, u64, Option<u64>)> {
-        let gap = |said: &Statement| match said {
+    fn gaps(statements: &[Statement]) -> Vec<(GapCause, u64, Option<u64>)> {
+        let gap = |statements: &Statement| match statements {
             Statement::Gap(gap) => Some((gap.cause, gap.after, gap.records)),
             _ => None,
         };
-        said.iter().filter_map(gap).collect()
+        statements.iter().filter_map(gap).collect()
     }
 
     #[test]
-    fn batches_are_taken_once_in_any_order_and_leave_no_gap() {
-        let (mut runs, mut said) = (Runs::default(), Vec::new());
+    fn duplicate_and_reordered_batches_leave_no_gap() {
+        let (mut runs, mut statements) = (Runs::default(), Vec::new());
         for (records, is_new) in [(7..9, true), (2..5, true), (7..9, false), (0..2, true), (2..5, false)] {
-            assert_eq!(runs.take(&batch(records.clone(), records.end), &mut said), is_new, "{records:?}");
+            assert_eq!(runs.accept(&batch(records.clone(), records.end), &mut statements), is_new, "{records:?}");
         }
-        runs.settle(10, &mut said);
-        assert!(runs.take(&batch(5..7, 7), &mut said));
-        runs.take(&Batch { is_last: true, ..batch(9..9, 9) }, &mut said);
-        runs.settle(10 * SILENT_MS, &mut said);
-        assert_eq!(said, []);
+        runs.detect_gaps(10, &mut statements);
+        assert!(runs.accept(&batch(5..7, 7), &mut statements));
+        runs.accept(&Batch { is_last: true, ..batch(9..9, 9) }, &mut statements);
+        runs.detect_gaps(10 * SILENCE_TIMEOUT_MS, &mut statements);
+        assert_eq!(statements, []);
     }
 
     #[test]
-    fn records_that_never_come_are_named_once_and_counted() {
-        let (mut runs, mut said) = (Runs::default(), Vec::new());
-        runs.take(&batch(0..2, 1), &mut said);
-        runs.take(&batch(7..9, 2), &mut said);
-        (0..4).for_each(|_| runs.settle(3, &mut said));
-        assert_eq!(gaps(&said), [(Cause::Lost, 2, Some(5))]);
+    fn lost_records_are_reported_once_with_their_count() {
+        let (mut runs, mut statements) = (Runs::default(), Vec::new());
+        runs.accept(&batch(0..2, 1), &mut statements);
+        runs.accept(&batch(7..9, 2), &mut statements);
+        (0..4).for_each(|_| runs.detect_gaps(3, &mut statements));
+        assert_eq!(gaps(&statements), [(GapCause::Lost, 2, Some(5))]);
     }
 
     #[test]
-    fn a_router_that_falls_silent_leaves_a_gap_until_it_is_back() {
-        let (mut runs, mut said) = (Runs::default(), Vec::new());
-        runs.take(&batch(0..4, 1_000), &mut said);
-        runs.settle(1_000 + SILENT_MS, &mut said);
-        assert_eq!(said, []);
-        (0..2).for_each(|_| runs.settle(1_001 + SILENT_MS, &mut said));
-        assert_eq!(gaps(&said), [(Cause::Silent, 4, None)]);
-        runs.take(&batch(4..4, 1_000), &mut said);
-        assert_eq!(said.len(), 1, "a heartbeat of before says nothing of the time since");
-        runs.take(&batch(4..6, 99_000), &mut said);
-        assert!(matches!(said[1..], [Statement::Resumed { .. }]));
+    fn silent_router_leaves_a_gap_until_it_resumes() {
+        let (mut runs, mut statements) = (Runs::default(), Vec::new());
+        runs.accept(&batch(0..4, 1_000), &mut statements);
+        runs.detect_gaps(1_000 + SILENCE_TIMEOUT_MS, &mut statements);
+        assert_eq!(statements, []);
+        (0..2).for_each(|_| runs.detect_gaps(1_001 + SILENCE_TIMEOUT_MS, &mut statements));
+        assert_eq!(gaps(&statements), [(GapCause::Silent, 4, None)]);
+        runs.accept(&batch(4..4, 1_000), &mut statements);
+        assert_eq!(statements.len(), 1, "a stale heartbeat should not close the gap");
+        runs.accept(&batch(4..6, 99_000), &mut statements);
+        assert!(matches!(statements[1..], [Statement::Resumed { .. }]));
     }
 }

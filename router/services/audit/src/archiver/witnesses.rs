@@ -1,9 +1,9 @@
-//! Has witnesses co-sign checkpoints.
+//! Requests checkpoint signatures from witnesses: third parties that co-sign as long as the log is append-only.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use dnc_core::failure::Invalid;
+use dnc_core::failure::InvalidField;
 use dnc_proof::checkpoint::Checkpoint;
 use dnc_proof::note::{PublicKey, Role};
 use dnc_proof::{merkle, witness};
@@ -14,33 +14,34 @@ use reqwest::{Client, StatusCode, Url};
 use crate::archive::Log;
 use crate::telemetry;
 
-/// Time for a witness to sign, and the most that it may answer.
-const LIMIT: Duration = Duration::from_secs(3);
-const MAX_ANSWER: usize = 64 << 10;
+const SIGN_TIMEOUT: Duration = Duration::from_secs(3);
+const MAX_RESPONSE_BYTES: usize = 64 << 10;
 
-/// One witness.
+/// An HTTP client for one witness.
 pub struct Witness {
     key: PublicKey,
     url: Url,
     client: Client,
-    /// The size that it has signed last, as far as this router knows.
-    knows: AtomicU64,
+    /// The log size that the witness last signed, as far as this router knows.
+    signed_size: AtomicU64,
 }
 
-/// A log's checkpoint, signed by the witnesses that do; and the names of the others.
-pub async fn cosigned(witnesses: &[Witness], log: &Log) -> (Checkpoint, Vec<String>) {
-    let answers = join_all(witnesses.iter().map(|witness| tokio::time::timeout(LIMIT, witness.ask(log)))).await;
+/// Returns the log's checkpoint with the witnesses' signatures, and the names of the witnesses that did not sign.
+pub async fn cosign(witnesses: &[Witness], log: &Log) -> (Checkpoint, Vec<String>) {
+    let responses =
+        join_all(witnesses.iter().map(|witness| tokio::time::timeout(SIGN_TIMEOUT, witness.request_signature(log))))
+            .await;
     let (mut checkpoint, mut missing) = (log.checkpoint().clone(), Vec::new());
-    for (Witness { key, .. }, answer) in witnesses.iter().zip(answers) {
-        let signed = answer.unwrap_or_else(|_| Err("the request timed out".into())).and_then(|lines| {
+    for (Witness { key, .. }, response) in witnesses.iter().zip(responses) {
+        let signed = response.unwrap_or_else(|_| Err("the request timed out".into())).and_then(|lines| {
             checkpoint
-                .take_cosignature(key, &lines)
+                .add_cosignature(key, &lines)
                 .then_some(())
                 .ok_or("the response is not signed with the witness's key".into())
         });
-        telemetry::witness(key.name(), signed.is_ok());
-        if let Err(why) = signed {
-            tracing::warn!(witness = key.name(), "witness did not co-sign the checkpoint: {why}");
+        telemetry::set_witness_status(key.name(), signed.is_ok());
+        if let Err(error) = signed {
+            tracing::warn!(witness = key.name(), "witness did not co-sign the checkpoint: {error}");
             missing.push(key.name().into());
         }
     }
@@ -50,33 +51,37 @@ pub async fn cosigned(witnesses: &[Witness], log: &Log) -> (Checkpoint, Vec<Stri
 // === impl Witness ===
 
 impl Witness {
-    /// Of a setting: its public key, a space, and its URL.
-    pub fn parse(setting: &str, reaching: &SyncOptions) -> Result<Witness, Invalid> {
-        let bad = |why: &str| Invalid::new("audit.witnesses", why);
-        let (key, url) =
-            setting.trim().split_once(' ').ok_or_else(|| bad("each entry must be a public key, a space and a URL"))?;
+    /// Parses an entry of `audit.witnesses`: a public key, a space and a URL.
+    pub fn parse(setting: &str, remote_options: &SyncOptions) -> Result<Witness, InvalidField> {
+        let invalid = |error: &str| InvalidField::new("audit.witnesses", error);
+        let (key, url) = setting
+            .trim()
+            .split_once(' ')
+            .ok_or_else(|| invalid("each entry must be a public key, a space and a URL"))?;
         let key = key.parse().ok().filter(|key: &PublicKey| key.role() == Role::Witness);
         let url = Url::parse(&format!("{}/{}", url.trim().trim_end_matches('/'), witness::PATH)).ok();
         Ok(Witness {
-            key: key.ok_or_else(|| bad("each key must be a witness public key"))?,
+            key: key.ok_or_else(|| invalid("each key must be a witness public key"))?,
             url: url
                 .filter(|url| url.scheme().starts_with("http"))
-                .ok_or_else(|| bad("each URL must be an http:// or https:// URL"))?,
-            client: client(reaching).map_err(|why| bad(&why.to_string()))?,
-            knows: AtomicU64::new(0),
+                .ok_or_else(|| invalid("each URL must be an http:// or https:// URL"))?,
+            client: client(remote_options).map_err(|error| invalid(&error.to_string()))?,
+            signed_size: AtomicU64::new(0),
         })
     }
 
-    /// Its lines of signatures. If it knows another size than was thought, it says which, and is asked again.
-    async fn ask(&self, log: &Log) -> Result<String, String> {
-        let mut old = self.knows.load(Ordering::Relaxed).min(log.size());
+    /// Returns the witness's signature lines. If the witness reports that it last signed a different size, retries from
+    /// that size.
+    async fn request_signature(&self, log: &Log) -> Result<String, String> {
+        let mut old_size = self.signed_size.load(Ordering::Relaxed).min(log.size());
         for _ in 0..3 {
-            let path = log.path(merkle::consistency(old, log.size())).await.map_err(|why| why.to_string())?;
-            let (status, answer) = self.post(witness::request(old, &path, log.checkpoint())).await?;
-            match (status, answer.trim().parse()) {
+            let path =
+                log.proof_path(merkle::consistency(old_size, log.size())).await.map_err(|error| error.to_string())?;
+            let (status, body) = self.post(witness::request(old_size, &path, log.checkpoint())).await?;
+            match (status, body.trim().parse()) {
                 (StatusCode::OK, _) => {
-                    self.knows.store(log.size(), Ordering::Relaxed);
-                    return Ok(answer);
+                    self.signed_size.store(log.size(), Ordering::Relaxed);
+                    return Ok(body);
                 }
                 (StatusCode::CONFLICT, Ok(size)) if size > log.size() => {
                     return Err(format!(
@@ -84,8 +89,10 @@ impl Witness {
                         log.size()
                     ));
                 }
-                (StatusCode::CONFLICT, Ok(size)) => old = size,
-                (StatusCode::UNPROCESSABLE_ENTITY, _) => return Err(witness::Refusal::Inconsistent.to_string()),
+                (StatusCode::CONFLICT, Ok(size)) => old_size = size,
+                (StatusCode::UNPROCESSABLE_ENTITY, _) => {
+                    return Err(witness::WitnessRejection::Inconsistent.to_string());
+                }
                 (status, _) => return Err(format!("the witness returned {status}")),
             }
         }
@@ -93,14 +100,14 @@ impl Witness {
     }
 
     async fn post(&self, request: String) -> Result<(StatusCode, String), String> {
-        let failed = |why: reqwest::Error| format!("the witness is unreachable: {}", why.without_url());
-        let mut response = self.client.post(self.url.clone()).body(request).send().await.map_err(failed)?;
-        let mut answer = Vec::new();
-        while answer.len() < MAX_ANSWER
-            && let Some(chunk) = response.chunk().await.map_err(failed)?
+        let to_message = |error: reqwest::Error| format!("the witness is unreachable: {}", error.without_url());
+        let mut response = self.client.post(self.url.clone()).body(request).send().await.map_err(to_message)?;
+        let mut body = Vec::new();
+        while body.len() < MAX_RESPONSE_BYTES
+            && let Some(chunk) = response.chunk().await.map_err(to_message)?
         {
-            answer.extend_from_slice(&chunk);
+            body.extend_from_slice(&chunk);
         }
-        Ok((response.status(), String::from_utf8_lossy(&answer).into_owned()))
+        Ok((response.status(), String::from_utf8_lossy(&body).into_owned()))
     }
 }

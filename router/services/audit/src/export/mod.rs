@@ -1,11 +1,11 @@
-//! Records as a file: CSV for spreadsheets, Parquet for everything else. Both have the same columns.
+//! Exports audit records as CSV (for spreadsheets) or Parquet. Both formats have the same columns.
 
 mod parquet;
 
 use std::str::FromStr;
 
 use dnc_cluster::shares::Account;
-use dnc_core::failure::Invalid;
+use dnc_core::failure::InvalidField;
 use dnc_diagnostic::Diagnostic;
 use dnc_files::spreadsheet::harmless;
 use dnc_proto::v1;
@@ -14,24 +14,23 @@ use futures::stream::BoxStream;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use self::parquet::Parquet;
-use crate::archive::{Omissions, Walk};
+use self::parquet::ParquetWriter;
+use crate::archive::{BlockScan, Omissions};
+use crate::convert::json;
 use crate::filter::Filter;
-use crate::search::{CATCH_UP, matching};
-use crate::words::json;
-use crate::{Audit, Error, LONG, Reader};
+use crate::search::{CATCH_UP_TIMEOUT, matching_records};
+use crate::{Audit, Error, JOB_TIMEOUT, Reader};
 
-/// Bytes in a piece: far below what gRPC's clients take.
-const PIECE: usize = 1 << 20;
-/// Records that are held as rows at a time.
-const ROWS: usize = 1 << 14;
+/// Far below the message size limit of gRPC clients.
+const MAX_CHUNK_BYTES: usize = 1 << 20;
+const MAX_BUFFERED_ROWS: usize = 1 << 14;
 
-/// What a column holds of a record.
+/// A column's type, with the function that extracts its value from a record.
 #[derive(Clone, Copy)]
 enum Column {
     Text(fn(&v1::AuditRecord) -> String),
-    /// Text that callers chose.
-    Said(fn(&v1::AuditRecord) -> &str),
+    /// Client-supplied text, which is escaped in CSV so that spreadsheets do not run it as a formula.
+    ClientText(fn(&v1::AuditRecord) -> &str),
     Count(fn(&v1::AuditRecord) -> u64),
     Time,
 }
@@ -45,11 +44,11 @@ const COLUMNS: [(&str, Column); 18] = [
     ("unknown_cause", Column::Text(|record| record.unknown_cause.clone())),
     ("reasons", Column::Text(|record| record.reasons.join(" "))),
     ("evidence", Column::Text(|record| json(&record.evidence))),
-    ("call_id", Column::Said(|record| &record.call_id)),
-    ("checked_by", Column::Said(|record| &record.checked_by)),
-    ("brand", Column::Said(|record| &record.brand)),
-    ("campaign", Column::Said(|record| &record.campaign)),
-    ("key", Column::Said(|record| &record.key)),
+    ("call_id", Column::ClientText(|record| &record.call_id)),
+    ("checked_by", Column::ClientText(|record| &record.checked_by)),
+    ("brand", Column::ClientText(|record| &record.brand)),
+    ("campaign", Column::ClientText(|record| &record.campaign)),
+    ("key", Column::ClientText(|record| &record.key)),
     ("router", Column::Text(|record| record.router.clone())),
     ("api", Column::Text(|record| record.api.clone())),
     ("latency_us", Column::Count(|record| record.latency_us.into())),
@@ -57,18 +56,18 @@ const COLUMNS: [(&str, Column); 18] = [
     ("details", Column::Text(|record| json(&record.details))),
 ];
 
-/// A file on its way to a client.
+/// A file that is streamed to a client.
 pub struct Export {
-    /// One note for each reason that it may lack records.
+    /// One note for each reason why records may be missing.
     pub omissions: Vec<Diagnostic>,
-    /// Its bytes. It is complete only if they end without an error.
-    pub pieces: BoxStream<'static, Result<Vec<u8>, Error>>,
+    /// The file's contents. The file is complete only if the stream ends without an error.
+    pub chunks: BoxStream<'static, Result<Vec<u8>, Error>>,
 }
 
 /// The format of an export.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// With a header, by RFC 4180.
+    /// RFC 4180, with a header row.
     Csv,
     /// Compressed with Snappy.
     Parquet,
@@ -77,13 +76,13 @@ pub enum Format {
 /// A file being written.
 enum Writer {
     Csv { has_header: bool },
-    Parquet(Box<Parquet>),
+    Parquet(Box<ParquetWriter>),
 }
 
 // === impl Format ===
 
 impl Format {
-    /// What HTTP calls it.
+    /// The value for the `Content-Type` header.
     pub fn media_type(self) -> &'static str {
         match self {
             Format::Csv => "text/csv; charset=utf-8",
@@ -93,13 +92,13 @@ impl Format {
 }
 
 impl FromStr for Format {
-    type Err = Invalid;
+    type Err = InvalidField;
 
-    fn from_str(word: &str) -> Result<Format, Invalid> {
-        match word {
+    fn from_str(name: &str) -> Result<Format, InvalidField> {
+        match name {
             "" | "csv" => Ok(Format::Csv),
             "parquet" => Ok(Format::Parquet),
-            _ => Err(Invalid::new("format", "must be csv or parquet")),
+            _ => Err(InvalidField::new("format", "must be csv or parquet")),
         }
     }
 }
@@ -107,57 +106,57 @@ impl FromStr for Format {
 // === impl Audit ===
 
 impl Audit {
-    /// A file with records.
-    pub async fn export(&self, reader: Reader, given: v1::AuditFilter, format: Format) -> Result<Export, Error> {
-        let (filter, folder) = (Filter::read(&given)?, self.folder(reader, given.cluster)?);
-        let slot = self.slot(Account::Tenant(reader.tenant))?;
-        let (log, behind) = self.read(&folder, "export", Instant::now() + CATCH_UP).await?;
-        // Most records that wait are of today.
-        if behind && *filter.times.end() >= crate::words::midnight(dnc_clock::today()) {
+    /// Starts streaming the records that match a filter.
+    pub async fn export(&self, reader: Reader, request: v1::AuditFilter, format: Format) -> Result<Export, Error> {
+        let (filter, dir) = (Filter::from_proto(&request)?, self.archive_dir(reader, request.cluster)?);
+        let slot = self.acquire_slot(Account::Tenant(reader.tenant))?;
+        let (log, behind) = self.prepare_read(&dir, "export", Instant::now() + CATCH_UP_TIMEOUT).await?;
+        // Most unarchived records are from today.
+        if behind && *filter.times.end() >= crate::convert::midnight_ms(dnc_clock::today()) {
             return Err(Error::Behind);
         }
-        let walk = self.walk(&log, filter.scope(&folder)).await?;
-        let omissions = Omissions { behind, ..walk.omissions().clone() }.notes();
-        let ((pieces, mut taken), audit) = (mpsc::channel(2), self.clone());
+        let scan = self.scan(&log, filter.scope(&dir)).await?;
+        let omissions = Omissions { behind, ..scan.omissions().clone() }.notes();
+        let ((sender, mut receiver), audit) = (mpsc::channel(2), self.clone());
         tokio::spawn(async move {
-            if let Err(why) = audit.bounded(slot, LONG, write(walk, filter, format, &pieces)).await {
-                let _ = pieces.send(Err(why)).await;
+            if let Err(error) = audit.run_job(slot, JOB_TIMEOUT, write_export(scan, filter, format, &sender)).await {
+                let _ = sender.send(Err(error)).await;
             }
         });
-        Ok(Export { omissions, pieces: futures::stream::poll_fn(move |context| taken.poll_recv(context)).boxed() })
+        Ok(Export { omissions, chunks: futures::stream::poll_fn(move |context| receiver.poll_recv(context)).boxed() })
     }
 }
 
-async fn write(
-    mut walk: Walk,
+async fn write_export(
+    mut scan: BlockScan,
     filter: Filter,
     format: Format,
-    pieces: &mpsc::Sender<Result<Vec<u8>, Error>>,
+    sender: &mpsc::Sender<Result<Vec<u8>, Error>>,
 ) -> Result<(), Error> {
     let send = async |bytes: Vec<u8>| {
-        for piece in bytes.chunks(PIECE) {
-            pieces.send(Ok(piece.to_vec())).await.map_err(|_| Error::Stopping)?;
+        for chunk in bytes.chunks(MAX_CHUNK_BYTES) {
+            sender.send(Ok(chunk.to_vec())).await.map_err(|_| Error::Stopping)?;
         }
         Ok::<_, Error>(())
     };
     let (mut writer, mut rows) = (Writer::new(format)?, Vec::new());
-    while let Some((name, block)) = walk.next().await? {
-        if pieces.is_closed() {
+    while let Some((name, block)) = scan.next().await? {
+        if sender.is_closed() {
             return Ok(());
         }
         let (Some(block), filter) = (block, filter.clone()) else { continue };
-        let writing = tokio::task::spawn_blocking(move || {
+        let task = tokio::task::spawn_blocking(move || {
             let mut bytes = Vec::new();
-            for (_, record) in matching(&name, &block, &filter, 0) {
+            for (_, record) in matching_records(&name, &block, &filter, 0) {
                 rows.push(record);
-                if rows.len() == ROWS {
+                if rows.len() == MAX_BUFFERED_ROWS {
                     bytes.extend(writer.write(&std::mem::take(&mut rows))?);
                 }
             }
             Ok::<_, Error>((writer, rows, bytes))
         });
         let bytes;
-        (writer, rows, bytes) = writing.await??;
+        (writer, rows, bytes) = task.await??;
         send(bytes).await?;
     }
     send(tokio::task::spawn_blocking(move || writer.finish(&rows)).await??).await
@@ -169,14 +168,14 @@ impl Writer {
     fn new(format: Format) -> Result<Writer, Error> {
         Ok(match format {
             Format::Csv => Writer::Csv { has_header: false },
-            Format::Parquet => Writer::Parquet(Box::new(Parquet::new()?)),
+            Format::Parquet => Writer::Parquet(Box::new(ParquetWriter::new()?)),
         })
     }
 
-    /// Takes rows; the bytes that can be sent by now.
+    /// Encodes rows, and returns the bytes that are ready to send.
     fn write(&mut self, rows: &[v1::AuditRecord]) -> Result<Vec<u8>, Error> {
         match self {
-            Writer::Csv { has_header } => Ok(csv(rows, !std::mem::replace(has_header, true))),
+            Writer::Csv { has_header } => Ok(encode_csv(rows, !std::mem::replace(has_header, true))),
             Writer::Parquet(file) => file.write(rows),
         }
     }
@@ -190,17 +189,17 @@ impl Writer {
     }
 }
 
-fn csv(rows: &[v1::AuditRecord], with_header: bool) -> Vec<u8> {
+fn encode_csv(rows: &[v1::AuditRecord], with_header: bool) -> Vec<u8> {
     let mut file = csv::Writer::from_writer(Vec::new());
     let cells = |record| {
         COLUMNS.map(|(_, column)| match column {
-            Column::Text(of) => of(record),
-            Column::Said(of) => harmless(of(record)).into_owned(),
-            Column::Count(of) => of(record).to_string(),
+            Column::Text(get) => get(record),
+            Column::ClientText(get) => harmless(get(record)).into_owned(),
+            Column::Count(get) => get(record).to_string(),
             Column::Time => record.at.clone(),
         })
     };
     let header = with_header.then(|| COLUMNS.map(|(name, _)| name.to_owned()));
     let written = header.into_iter().chain(rows.iter().map(cells)).try_for_each(|row| file.write_record(row));
-    written.ok().and_then(|()| file.into_inner().ok()).expect("memory takes all")
+    written.ok().and_then(|()| file.into_inner().ok()).expect("writing to a Vec cannot fail")
 }

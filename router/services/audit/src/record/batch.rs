@@ -1,48 +1,49 @@
-//! What a router puts into a journal.
+//! The format in which a router writes audit records to a shard's journal.
 
 use dnc_core::ids::TenantId;
-use dnc_proof::entry::Kind;
+use dnc_proof::entry::RecordKind;
 use serde::{Deserialize, Serialize};
 
-/// Records of one router. One without any says that the router lives, and has left nothing out.
+/// Consecutive records of one router. An empty batch is a heartbeat: it shows that the router is alive and has omitted
+/// nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Batch {
-    /// Names the router's time from one start to the next.
+    /// The random ID of the run: the lifetime of one router process.
     pub run: u128,
-    /// The router.
+    /// The router's name.
     pub router: String,
-    /// Records of the run before these, dropped ones included.
+    /// The number of records in the run before this batch, including dropped ones.
     pub first: u64,
-    /// The same with these.
+    /// `first` plus the records of this batch, including dropped ones.
     pub end: u64,
-    /// All records up to this time are in it, or in earlier ones; milliseconds since 1970.
+    /// Every record up to this time (Unix milliseconds) is in this batch or an earlier one.
     pub through_ms: u64,
-    /// Whether the run ends with it.
+    /// Whether this is the run's final batch.
     pub is_last: bool,
-    /// Those of its records that there was no room for.
-    pub dropped: Option<Dropped>,
-    /// The others.
+    /// The records of this batch that were dropped, if any.
+    pub dropped: Option<DroppedRecords>,
+    /// The records that were not dropped.
     pub parts: Vec<Part>,
 }
 
-/// Records that there was no room for.
+/// Records that were dropped because the router's queue was full.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Dropped {
-    /// How many.
+pub struct DroppedRecords {
+    /// The number of dropped records.
     pub records: u64,
-    /// When the first was made, milliseconds since 1970.
+    /// The time of the first one, in Unix milliseconds.
     pub from_ms: u64,
-    /// When the last was.
+    /// The time of the last one.
     pub until_ms: u64,
 }
 
 /// Records of one kind and one tenant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Part {
-    /// The tenant; none for the whole cluster.
+    /// The tenant, or `None` for cluster-wide records.
     pub tenant: Option<TenantId>,
-    /// The kind.
-    pub kind: Kind,
+    /// Whether the records are checks, changes or calls.
+    pub kind: RecordKind,
     /// The records, encoded.
     #[serde(with = "serde_bytes")]
     pub records: Vec<u8>,

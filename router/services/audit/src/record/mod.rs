@@ -1,7 +1,8 @@
-//! Records on their way from this router into the journal of a shard.
+//! Buffers this router's audit records and sends them to a shard's journal, where they wait to be archived.
 //!
-//! A check only copies its numbers into the batch that is being filled ([`queue`]). One task sends the batches, in their order, each
-//! until some shard has taken it ([`send`]); so who waits for a record waits for a count.
+//! A check only copies its numbers into the open batch ([`queue`]). One task sends the batches in order, and retries
+//! each until a shard accepts it ([`send`]). Waiting for a record therefore means waiting for the count of replicated
+//! records to reach it.
 
 pub mod batch;
 mod queue;
@@ -13,7 +14,7 @@ use dnc_cluster::SharedCluster;
 use dnc_core::ids::TenantId;
 use dnc_pipeline::{AuditIds, CheckRecord, Receipt};
 use dnc_planted::Bug;
-use dnc_proof::entry::Kind;
+use dnc_proof::entry::RecordKind;
 use dnc_proof::records::Records;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
@@ -22,7 +23,7 @@ use tokio::time::{Instant, timeout_at};
 use self::queue::Queue;
 use self::send::Sender;
 
-/// Takes records. Clones share it.
+/// Accepts records for replication. Clones share one queue.
 #[derive(Clone)]
 pub struct Recorder {
     inner: Arc<Inner>,
@@ -30,9 +31,9 @@ pub struct Recorder {
 
 struct Inner {
     queue: Mutex<Queue>,
-    /// Somebody waits, or a batch is full.
+    /// Wakes the sender when a request waits for replication or a batch is full.
     wake: Notify,
-    /// How many records of this run are replicated, or are said to be dropped.
+    /// How many of this process's records have been replicated or reported as dropped.
     replicated: watch::Sender<u64>,
     sender: tokio::sync::Mutex<Sender>,
 }
@@ -40,30 +41,32 @@ struct Inner {
 // === impl Recorder ===
 
 impl Recorder {
-    /// Sends to this cluster, whose journals hold so many bytes at most.
-    pub(crate) fn new(cluster: SharedCluster, room: u64) -> Recorder {
-        let sender = tokio::sync::Mutex::new(Sender::new(cluster, room));
+    /// Creates a recorder. `max_queued_bytes` is the capacity of all the cluster's journals together.
+    pub(crate) fn new(cluster: SharedCluster, max_queued_bytes: u64) -> Recorder {
+        let sender = tokio::sync::Mutex::new(Sender::new(cluster, max_queued_bytes));
         let inner = Inner { queue: Mutex::default(), wake: Notify::new(), replicated: watch::Sender::new(0), sender };
         Recorder { inner: Arc::new(inner) }
     }
 
-    /// Records checks. It waits for nothing; without room they are dropped, and counted for a gap.
-    pub fn checks(&self, checked: &CheckRecord<'_>) -> Receipt {
-        self.take(|queue| queue.checks(checked))
+    /// Records checks without waiting. If the queue is full, the records are dropped and counted in a gap.
+    pub fn record_checks(&self, record: &CheckRecord<'_>) -> Receipt {
+        self.enqueue(|queue| queue.push_checks(record))
     }
 
-    /// Records something else of a tenant, or of the whole cluster. It is a few hundred kilobytes at most.
-    pub fn others(&self, tenant: Option<TenantId>, kind: Kind, records: Records) -> Receipt {
-        self.take(|queue| queue.others(tenant, kind, records))
+    /// Queues records other than checks, for a tenant or (`None`) the whole cluster. They must not exceed a few hundred
+    /// kilobytes.
+    pub fn record(&self, tenant: Option<TenantId>, kind: RecordKind, records: Records) -> Receipt {
+        self.enqueue(|queue| queue.push_records(tenant, kind, records))
     }
 
-    /// Stands for all that was recorded by now.
-    pub(crate) fn so_far(&self) -> Receipt {
+    /// Returns a receipt for everything recorded so far.
+    pub(crate) fn current_receipt(&self) -> Receipt {
         Receipt(Some(self.inner.queue.lock().count()))
     }
 
-    /// Whether the records are on the disks of a majority by the deadline.
-    pub async fn is_replicated(&self, receipt: Receipt, deadline: Instant) -> bool {
+    /// Waits until the receipt's records are durable on a majority of replicas. Returns `false` if they were dropped or
+    /// the deadline passes.
+    pub async fn wait_replicated(&self, receipt: Receipt, deadline: Instant) -> bool {
         let Receipt(Some(count)) = receipt else { return false };
         if dnc_planted::is(Bug::AnswerBeforeRecord) {
             return true;
@@ -73,26 +76,27 @@ impl Recorder {
         timeout_at(deadline, replicated.wait_for(|replicated| *replicated >= count)).await.is_ok()
     }
 
-    /// Sends what is recorded, for ever.
+    /// Sends the queued records. Never returns.
     pub async fn run(self) {
         let mut sender = self.inner.sender.lock().await;
         loop {
             sender.send_all(&self.inner, false).await;
-            let _ = tokio::time::timeout(send::EVERY, self.inner.wake.notified()).await;
+            let _ = tokio::time::timeout(send::FLUSH_INTERVAL, self.inner.wake.notified()).await;
         }
     }
 
-    /// Sends the rest, and says that this run has ended and left nothing out. Whether that was done in time.
+    /// Sends the remaining records and marks the last batch as final, so that no gap is logged. Returns `false` if the
+    /// deadline passes.
     pub async fn finish(&self, deadline: Instant) -> bool {
         timeout_at(deadline, async { self.inner.sender.lock().await.send_all(&self.inner, true).await }).await.is_ok()
     }
 
-    fn take(&self, add: impl FnOnce(&mut Queue) -> bool) -> Receipt {
+    fn enqueue(&self, add: impl FnOnce(&mut Queue) -> bool) -> Receipt {
         let mut queue = self.inner.queue.lock();
-        let is_taken = add(&mut queue);
-        if queue.has_full() {
+        let is_accepted = add(&mut queue);
+        if queue.has_full_batch() {
             self.inner.wake.notify_one();
         }
-        Receipt(is_taken.then(|| queue.count()))
+        Receipt(is_accepted.then(|| queue.count()))
     }
 }

@@ -1,5 +1,5 @@
-//! Batches that are being filled, or wait to be sent. This is on the way of every check, under a lock: it copies, and leaves all
-//! words to [`Filling::into_batch`].
+//! The batches of audit records that are being filled or waiting to be sent. Every check runs this code under a lock,
+//! so it only copies, and leaves formatting to [`BatchBuilder::into_batch`].
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -8,108 +8,109 @@ use dnc_clock::now_ms;
 use dnc_cluster::actor;
 use dnc_core::ids::TenantId;
 use dnc_core::verdict::{Cause, Verdict};
-use dnc_proof::entry::Kind;
+use dnc_proof::entry::RecordKind;
 use dnc_proof::facts::{Context, Fact};
 use dnc_proof::records::Records;
-use dnc_read::judgement::SharedJudgement;
+use dnc_read::evaluation::SharedEvaluation;
 use dnc_read::policy::{PolicyResults, SharedConsent, SharedHours};
 use foldhash::HashMap;
 
-use super::batch::{Batch, Dropped, Part};
+use super::batch::{Batch, DroppedRecords, Part};
 use super::{AuditIds, CheckRecord};
-use crate::words;
+use crate::convert;
 
-/// A batch is full at so many bytes in memory. It has fewer when it is sent, and a command may have twice as many.
-const FULL: usize = 1 << 20;
-/// Full batches that wait at most.
-const MAX_FULL: usize = 64;
-/// What a record, a head, and a text or a piece of evidence take, about.
-const ROW: usize = 12;
-const HEAD: usize = 32;
-const TEXT: usize = 256;
+/// A batch is full at this size in memory. It is smaller when encoded, and a shard command may be twice this size.
+const FULL_BATCH_BYTES: usize = 1 << 20;
+/// New records are dropped while this many full batches are waiting.
+const MAX_FULL_BATCHES: usize = 64;
+/// The approximate sizes of a record, a head (the fields that a request's records share), and a text or piece of
+/// evidence.
+const ROW_BYTES: usize = 12;
+const HEAD_BYTES: usize = 32;
+const TEXT_BYTES: usize = 256;
 
-/// All that is not sent yet.
+/// The records that have not been sent yet.
 #[derive(Default)]
 pub struct Queue {
-    full: VecDeque<Filling>,
-    open: Filling,
+    full: VecDeque<BatchBuilder>,
+    open: BatchBuilder,
 }
 
-/// A batch in memory.
+/// A batch that is not encoded yet.
 #[derive(Default)]
-pub struct Filling {
+pub struct BatchBuilder {
     first: u64,
     records: u64,
     bytes: usize,
     through_ms: u64,
-    dropped: Option<Dropped>,
-    checks: HashMap<TenantId, Checks>,
-    others: Vec<(Option<TenantId>, Kind, Records)>,
+    dropped: Option<DroppedRecords>,
+    checks: HashMap<TenantId, TenantChecks>,
+    others: Vec<(Option<TenantId>, RecordKind, Records)>,
 }
 
-/// A tenant's checks. Their outcomes are still judgements.
+/// A tenant's checks, whose evaluations have not been converted to outcomes yet.
 #[derive(Default)]
-struct Checks {
+struct TenantChecks {
     records: Records,
-    /// By their fields, one after the other.
+    /// Context indexes, keyed by the concatenated fields of the context.
     contexts: HashMap<Vec<u8>, u32>,
-    fields: Vec<u8>,
-    judgements: Vec<(Arc<SharedJudgement>, PolicyResults)>,
-    /// By their addresses, which stay theirs as long as they are held here.
+    key_buffer: Vec<u8>,
+    evaluations: Vec<(Arc<SharedEvaluation>, PolicyResults)>,
+    /// Outcome indexes, keyed by `Arc` addresses. An address cannot be reused while `evaluations` holds its `Arc`.
     outcomes: HashMap<[usize; 3], u32>,
 }
 
 // === impl Queue ===
 
 impl Queue {
-    /// Records of this run, dropped ones included.
+    /// The number of records since the process started, including dropped ones.
     pub fn count(&self) -> u64 {
         self.open.first + self.open.records
     }
 
-    /// Whether a batch is full.
-    pub fn has_full(&self) -> bool {
+    /// Whether a full batch is waiting to be sent.
+    pub fn has_full_batch(&self) -> bool {
         !self.full.is_empty()
     }
 
-    /// Adds checks, if there is room.
-    pub fn checks(&mut self, checked: &CheckRecord<'_>) -> bool {
-        if !self.has_room(checked.numbers.len()) {
+    /// Adds the records of checks. Returns `false` if they were dropped because the queue is full.
+    pub fn push_checks(&mut self, record: &CheckRecord<'_>) -> bool {
+        if !self.admit_or_drop(record.numbers.len()) {
             return false;
         }
         let mut next = 0;
-        while next < checked.numbers.len() {
-            next = self.open.checks(checked, next);
+        while next < record.numbers.len() {
+            next = self.open.push_checks(record, next);
             self.close_if_full();
         }
         true
     }
 
-    /// Adds other records, if there is room.
-    pub fn others(&mut self, tenant: Option<TenantId>, kind: Kind, records: Records) -> bool {
-        if !self.has_room(records.len()) {
+    /// Adds other records. Returns `false` if they were dropped because the queue is full.
+    pub fn push_records(&mut self, tenant: Option<TenantId>, kind: RecordKind, records: Records) -> bool {
+        if !self.admit_or_drop(records.len()) {
             return false;
         }
         self.open.records += records.len() as u64;
-        let texts = records.contexts().iter().chain(records.outcomes()).map(String::len).sum::<usize>();
-        self.open.bytes += (records.len() * 2 * TEXT).max(records.len() * TEXT + texts);
+        let text_bytes = records.contexts().iter().chain(records.outcomes()).map(String::len).sum::<usize>();
+        self.open.bytes += (records.len() * 2 * TEXT_BYTES).max(records.len() * TEXT_BYTES + text_bytes);
         self.open.others.push((tenant, kind, records));
         self.close_if_full();
         true
     }
 
-    /// The oldest batch: a full one, or else the open one if it has records or is `wanted` all the same.
-    pub fn next(&mut self, wanted: bool) -> Option<Filling> {
-        self.full.pop_front().or_else(|| (wanted || self.open.records > 0).then(|| self.close()))
+    /// Removes the oldest full batch, or else the open one if it has records or `allow_empty` is set.
+    pub fn pop_batch(&mut self, allow_empty: bool) -> Option<BatchBuilder> {
+        self.full.pop_front().or_else(|| (allow_empty || self.open.records > 0).then(|| self.close()))
     }
 
-    /// Whether there is room for more; if there is not, so many records are dropped.
-    fn has_room(&mut self, records: usize) -> bool {
-        if self.full.len() < MAX_FULL {
+    /// Returns whether the queue has capacity. If not, counts `records` records as dropped.
+    fn admit_or_drop(&mut self, records: usize) -> bool {
+        if self.full.len() < MAX_FULL_BATCHES {
             return true;
         }
         let (records, now) = (records as u64, now_ms());
-        let dropped = self.open.dropped.get_or_insert(Dropped { records: 0, from_ms: now, until_ms: now });
+        let dropped = self.open.dropped.get_or_insert(DroppedRecords { records: 0, from_ms: now, until_ms: now });
         (dropped.records, dropped.until_ms) = (dropped.records + records, now);
         self.open.records += records;
         dnc_pipeline::telemetry::audit_records("dropped", records);
@@ -117,43 +118,43 @@ impl Queue {
     }
 
     fn close_if_full(&mut self) {
-        if self.open.bytes >= FULL {
+        if self.open.bytes >= FULL_BATCH_BYTES {
             let full = self.close();
             self.full.push_back(full);
         }
     }
 
-    fn close(&mut self) -> Filling {
-        let next = Filling { first: self.count(), ..Filling::default() };
-        Filling { through_ms: now_ms(), ..std::mem::replace(&mut self.open, next) }
+    fn close(&mut self) -> BatchBuilder {
+        let next = BatchBuilder { first: self.count(), ..BatchBuilder::default() };
+        BatchBuilder { through_ms: now_ms(), ..std::mem::replace(&mut self.open, next) }
     }
 }
 
-// === impl Filling ===
+// === impl BatchBuilder ===
 
-impl Filling {
-    /// Adds checks from this one on, until it is full. The first that is left.
-    fn checks(&mut self, checked: &CheckRecord<'_>, first: usize) -> usize {
-        let checks = self.checks.entry(checked.asker.tenant).or_default();
-        let (distinct, before) = (checked.judgements.distinct(), checks.records.len());
-        let (policies, mut next, mut bytes) = (checked.judgements.policies(), first, self.bytes);
-        let (mut has_head, each) = (false, checked.asked.len() > 1);
-        for (number, place) in checked.numbers[first..].iter().zip(checked.judgements.places().skip(first)) {
-            let hours = policies.hours(next).filter(|_| !checked.call_later);
+impl BatchBuilder {
+    /// Adds checks starting at index `first`, until the batch is full. Returns the index of the first one not added.
+    fn push_checks(&mut self, record: &CheckRecord<'_>, first: usize) -> usize {
+        let checks = self.checks.entry(record.scope.tenant).or_default();
+        let (distinct, before) = (record.evaluations.distinct(), checks.records.len());
+        let (policies, mut next, mut bytes) = (record.evaluations.policies(), first, self.bytes);
+        let (mut has_head, ids_per_number) = (false, record.ids.len() > 1);
+        for (number, index) in record.numbers[first..].iter().zip(record.evaluations.indices().skip(first)) {
+            let hours = policies.hours(next).filter(|_| !record.call_later);
             next += 1;
-            if checked.asks_again && distinct[place].verdict() == Verdict::Unknown(Cause::Unavailable) {
+            if record.will_retry && distinct[index].verdict() == Verdict::Unknown(Cause::Unavailable) {
                 continue;
             }
-            let outcome = checks.outcome(&distinct[place], hours, policies.consent(place), &mut bytes);
-            if each || !has_head {
-                let asked = &checked.asked[if each { next - 1 } else { 0 }];
-                let context = checks.context(checked, asked, &mut bytes);
-                checks.records.begin(checked.at_ms, checked.micros, context, asked.call_id);
-                (has_head, bytes) = (true, bytes + HEAD + asked.call_id.len());
+            let outcome = checks.intern_outcome(&distinct[index], hours, policies.consent(index), &mut bytes);
+            if ids_per_number || !has_head {
+                let ids = &record.ids[if ids_per_number { next - 1 } else { 0 }];
+                let context = checks.intern_context(record, ids, &mut bytes);
+                checks.records.start_head(record.at_ms, record.micros, context, ids.call_id);
+                (has_head, bytes) = (true, bytes + HEAD_BYTES + ids.call_id.len());
             }
             checks.records.push(number.to_u64(), outcome);
-            bytes += ROW;
-            if bytes >= FULL {
+            bytes += ROW_BYTES;
+            if bytes >= FULL_BATCH_BYTES {
                 break;
             }
         }
@@ -162,18 +163,18 @@ impl Filling {
         next
     }
 
-    /// Words it and compresses it. Blocks for some milliseconds.
+    /// Formats and compresses the records. Blocks the thread for a few milliseconds.
     pub fn into_batch(self, run: u128, is_last: bool) -> Batch {
-        let checks = self.checks.into_iter().map(|(tenant, Checks { mut records, judgements, .. })| {
-            for (judged, results) in &judgements {
-                records.add_outcome(words::policy::checked(words::check(judged), results).encode());
+        let checks = self.checks.into_iter().map(|(tenant, TenantChecks { mut records, evaluations, .. })| {
+            for (shared, results) in &evaluations {
+                records.add_outcome(convert::policy::with_results(convert::check_outcome(shared), results).encode());
             }
-            (Some(tenant), Kind::Checks, records)
+            (Some(tenant), RecordKind::Checks, records)
         });
         let parts = checks.chain(self.others).filter(|(_, _, records)| !records.is_empty());
         Batch {
             run,
-            router: actor::router().into(),
+            router: actor::router_name().into(),
             first: self.first,
             end: self.first + self.records,
             through_ms: self.through_ms,
@@ -184,60 +185,60 @@ impl Filling {
     }
 }
 
-// === impl Checks ===
+// === impl TenantChecks ===
 
-impl Checks {
+impl TenantChecks {
     #[inline]
-    fn outcome(
+    fn intern_outcome(
         &mut self,
-        judged: &Arc<SharedJudgement>,
+        shared: &Arc<SharedEvaluation>,
         hours: Option<&SharedHours>,
         consent: Option<&SharedConsent>,
         bytes: &mut usize,
     ) -> u32 {
         let key = [
-            Arc::as_ptr(judged).addr(),
+            Arc::as_ptr(shared).addr(),
             hours.map_or(0, |it| Arc::as_ptr(it).addr()),
             consent.map_or(0, |it| Arc::as_ptr(it).addr()),
         ];
         *self.outcomes.entry(key).or_insert_with(|| {
-            let (judgement, policies) =
-                (judged.judgement(), 2 * usize::from(hours.is_some()) + usize::from(consent.is_some()));
-            *bytes += TEXT * (1 + judgement.evidence.len() + judgement.missing.len() + policies);
-            self.judgements
-                .push((Arc::clone(judged), PolicyResults { hours: hours.cloned(), consent: consent.cloned() }));
-            (self.judgements.len() - 1) as u32
+            let (evaluation, policies) =
+                (shared.evaluation(), 2 * usize::from(hours.is_some()) + usize::from(consent.is_some()));
+            *bytes += TEXT_BYTES * (1 + evaluation.evidence.len() + evaluation.missing.len() + policies);
+            self.evaluations
+                .push((Arc::clone(shared), PolicyResults { hours: hours.cloned(), consent: consent.cloned() }));
+            (self.evaluations.len() - 1) as u32
         })
     }
 
-    fn context(&mut self, checked: &CheckRecord<'_>, asked: &AuditIds<'_>, bytes: &mut usize) -> u32 {
+    fn intern_context(&mut self, record: &CheckRecord<'_>, ids: &AuditIds<'_>, bytes: &mut usize) -> u32 {
         let [brand, campaign] =
-            [&checked.asker.brand, &checked.asker.campaign].map(|said| said.as_deref().unwrap_or(""));
-        self.fields.clear();
-        self.fields.extend_from_slice(&checked.revision.to_le_bytes());
-        for field in [asked.key, asked.checked_by, brand, campaign, checked.api] {
-            // No text holds this byte.
-            self.fields.push(0xff);
+            [&record.scope.brand, &record.scope.campaign].map(|value| value.as_deref().unwrap_or(""));
+        self.key_buffer.clear();
+        self.key_buffer.extend_from_slice(&record.revision.to_le_bytes());
+        for field in [ids.key, ids.checked_by, brand, campaign, record.api] {
+            // The separator never occurs in UTF-8.
+            self.key_buffer.push(0xff);
             if !field.is_empty() {
-                self.fields.extend_from_slice(field.as_bytes());
+                self.key_buffer.extend_from_slice(field.as_bytes());
             }
         }
-        if let Some(known) = self.contexts.get(&self.fields) {
-            return *known;
+        if let Some(index) = self.contexts.get(&self.key_buffer) {
+            return *index;
         }
         let context = Context {
-            key: asked.key.into(),
-            checked_by: asked.checked_by.into(),
+            key: ids.key.into(),
+            checked_by: ids.checked_by.into(),
             brand: brand.into(),
             campaign: campaign.into(),
-            router: actor::router().into(),
-            api: checked.api.into(),
-            revision: checked.revision,
+            router: actor::router_name().into(),
+            api: record.api.into(),
+            revision: record.revision,
             ..Context::default()
         };
-        *bytes += TEXT + self.fields.len();
-        let at = self.records.add_context(context.encode());
-        self.contexts.insert(self.fields.clone(), at);
-        at
+        *bytes += TEXT_BYTES + self.key_buffer.len();
+        let index = self.records.add_context(context.encode());
+        self.contexts.insert(self.key_buffer.clone(), index);
+        index
     }
 }

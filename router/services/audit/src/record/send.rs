@@ -1,4 +1,5 @@
-//! Sends batches. Any shard will do, so one that has no leader or no room holds nothing up.
+//! Sends batches of audit records to the shards' journals. Any shard can store a batch, so one that is leaderless or
+//! full does not block recording.
 
 use std::time::Duration;
 
@@ -11,33 +12,33 @@ use tokio::time::{Instant, sleep};
 
 use super::Inner;
 
-/// How long a record waits for others, unless somebody waits for it.
-pub const EVERY: Duration = Duration::from_millis(250);
-/// A router without records says so often that it lives.
-pub const HEARTBEAT: Duration = Duration::from_secs(5);
-/// Time for a shard to take a small batch, well within that of a check; a large one has a microsecond more for each byte.
-const ATTEMPT: Duration = Duration::from_millis(300);
-/// It doubles while answers do not come, up to this: a slow shard takes each attempt all the same.
-const MAX_ATTEMPT: Duration = Duration::from_secs(5);
+/// How long records are buffered, unless a request is waiting for their replication.
+pub const FLUSH_INTERVAL: Duration = Duration::from_millis(250);
+/// How often an idle router sends an empty batch to show that it is alive.
+pub const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
+/// The time limit for writing a small batch, well within a check's deadline. Each byte adds 1 microsecond.
+const BASE_WRITE_TIMEOUT: Duration = Duration::from_millis(300);
+/// The timeout doubles up to this limit while responses do not arrive, because a slow shard still stores every attempt.
+const MAX_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Delays between attempts. They grow only after every shard has been tried.
 const RETRY: RetryPolicy = RetryPolicy::exact(Duration::from_millis(20), Duration::from_secs(2));
-/// After so many bytes the next shard has its turn.
-const TURN: usize = 4 << 20;
+/// The sender moves on to the next shard after this many bytes.
+const SHARD_ROTATION_BYTES: usize = 4 << 20;
 
-/// The sending end of a run.
+/// Sends the batches of one run (the lifetime of a router process).
 pub struct Sender {
     cluster: SharedCluster,
     run: u128,
-    room: u64,
-    /// The shard that takes batches now, counted on, and the bytes that it has taken.
-    turn: (u32, usize),
-    /// The batch that is being made or sent. It stays here, so that whoever stops waiting for it loses nothing.
-    encoding: Option<tokio::task::JoinHandle<Encoded>>,
-    sending: Option<Encoded>,
+    max_queued_bytes: u64,
+    /// The current shard (modulo the shard count), and the bytes sent to it so far.
+    rotation: (u32, usize),
+    /// The batch that is being encoded or sent. It is stored here so that canceling `send_all` loses nothing.
+    encoding: Option<tokio::task::JoinHandle<EncodedBatch>>,
+    sending: Option<EncodedBatch>,
     last_sent: Option<Instant>,
 }
 
-struct Encoded {
+struct EncodedBatch {
     bytes: Vec<u8>,
     end: u64,
     records: u64,
@@ -47,62 +48,76 @@ struct Encoded {
 // === impl Sender ===
 
 impl Sender {
-    pub fn new(cluster: SharedCluster, room: u64) -> Sender {
-        let turn = (rand::random::<u16>().into(), 0);
-        Sender { cluster, run: rand::random(), room, turn, encoding: None, sending: None, last_sent: None }
+    pub fn new(cluster: SharedCluster, max_queued_bytes: u64) -> Sender {
+        let rotation = (rand::random::<u16>().into(), 0);
+        Sender {
+            cluster,
+            run: rand::random(),
+            max_queued_bytes,
+            rotation,
+            encoding: None,
+            sending: None,
+            last_sent: None,
+        }
     }
 
-    /// Sends all full batches and the open one. If the run `ends`, the last of them says so.
-    pub async fn send_all(&mut self, inner: &Inner, ends: bool) {
+    /// Sends all full batches and the open one. If `is_final`, marks the last one as the end of the run.
+    pub async fn send_all(&mut self, inner: &Inner, is_final: bool) {
         loop {
-            let mut was_open = false;
+            let mut took_open_batch = false;
             if self.encoding.is_none() && self.sending.is_none() {
-                let is_open = self.cluster.known().catalog.audit.log.is_some();
-                let is_due = self.last_sent.is_none_or(|last| last.elapsed() >= HEARTBEAT);
+                let is_log_open = self.cluster.snapshot().catalog.audit.log.is_some();
+                let is_heartbeat_due = self.last_sent.is_none_or(|last| last.elapsed() >= HEARTBEAT_INTERVAL);
                 let mut queue = inner.queue.lock();
-                was_open = !queue.has_full();
-                let Some(filling) = queue.next(is_open && (ends || is_due)) else { return };
-                let (run, is_last) = (self.run, ends && was_open);
+                took_open_batch = !queue.has_full_batch();
+                let Some(builder) = queue.pop_batch(is_log_open && (is_final || is_heartbeat_due)) else { return };
+                let (run, is_last) = (self.run, is_final && took_open_batch);
                 self.encoding = Some(tokio::task::spawn_blocking(move || {
-                    let batch = filling.into_batch(run, is_last);
+                    let batch = builder.into_batch(run, is_last);
                     let records = batch.end - batch.first - batch.dropped.map_or(0, |dropped| dropped.records);
-                    Encoded { bytes: codec::encode(&batch), end: batch.end, records, is_last }
+                    EncodedBatch { bytes: codec::encode(&batch), end: batch.end, records, is_last }
                 }));
             }
             if let Some(encoding) = &mut self.encoding {
-                // To go on without a batch would confirm its records with the next one.
-                self.sending = Some(encoding.await.expect("a batch is encoded"));
+                // Skipping a failed batch would falsely acknowledge its records along with the next batch.
+                self.sending = Some(encoding.await.expect("encoding a batch should not panic"));
                 self.encoding = None;
             }
             self.replicate().await;
-            let sent = self.sending.take().expect("it was sent");
+            let sent = self.sending.take().expect("the batch was set above");
             inner.replicated.send_replace(sent.end);
             dnc_pipeline::telemetry::audit_records("replicated", sent.records);
             self.last_sent = Some(Instant::now());
-            if sent.is_last || was_open && !ends {
+            if sent.is_last || took_open_batch && !is_final {
                 return;
             }
         }
     }
 
-    /// Offers the batch to one shard after the other, until one has it.
+    /// Tries the shards round-robin until one stores the batch.
     async fn replicate(&mut self) {
-        let Some(Encoded { bytes, .. }) = &self.sending else { return };
-        let shards = self.cluster.known().catalog.shard_map.shards().max(1);
-        let command = ShardCommand::Record { batch: bytes.clone(), room: self.room / u64::from(shards) };
-        let (mut limit, mut backoff) = (ATTEMPT + Duration::from_micros(bytes.len() as u64), RETRY.backoff());
+        let Some(EncodedBatch { bytes, .. }) = &self.sending else { return };
+        let shards = self.cluster.snapshot().catalog.shard_map.shards().max(1);
+        let command =
+            ShardCommand::Record { batch: bytes.clone(), capacity: self.max_queued_bytes / u64::from(shards) };
+        let (mut timeout, mut backoff) =
+            (BASE_WRITE_TIMEOUT + Duration::from_micros(bytes.len() as u64), RETRY.backoff());
         for attempt in 1u64.. {
-            let (turn, taken) = self.turn;
-            let shard = ShardId(turn % shards);
-            let written = self.cluster.write(shard, &command, Instant::now() + limit).await;
-            let (is_done, taken) = (written == Ok(ShardReply::Done), taken + bytes.len());
-            self.turn = if is_done && taken < TURN { (turn, taken) } else { (turn.wrapping_add(1), 0) };
+            let (cursor, sent_bytes) = self.rotation;
+            let shard = ShardId(cursor % shards);
+            let written = self.cluster.write(shard, &command, Instant::now() + timeout).await;
+            let (is_done, sent_bytes) = (written == Ok(ShardReply::Done), sent_bytes + bytes.len());
+            self.rotation = if is_done && sent_bytes < SHARD_ROTATION_BYTES {
+                (cursor, sent_bytes)
+            } else {
+                (cursor.wrapping_add(1), 0)
+            };
             if is_done {
                 return;
             }
             tracing::debug!(shard = shard.0, ?written, "failed to replicate audit records; retrying");
             if matches!(written, Err(WriteError::Unknown(_))) {
-                limit = (limit * 2).min(MAX_ATTEMPT);
+                timeout = (timeout * 2).min(MAX_WRITE_TIMEOUT);
             }
             sleep(if attempt < shards.into() { backoff.peek() } else { backoff.next_delay() }).await;
         }

@@ -1,145 +1,169 @@
-//! No record is lost or is in the log twice, whoever fails when.
+//! Tests that no record is lost or archived twice, regardless of which process fails and when.
 
-use dnc_cluster::testing::Written;
+use dnc_cluster::testing::WriteMode;
 use dnc_core::catalog::Change;
 
 use super::*;
 
 #[tokio::test]
-async fn routers_that_archive_at_once_add_each_record_once_and_leave_no_file_behind() {
-    let desk = Desk::open().await;
-    let other = router(&desk.fake, desk.folder.path(), "");
+async fn concurrent_archivers_leave_no_duplicates_or_orphans() {
+    let fixture = AuditFixture::open().await;
+    let other = start_router(&fixture.fake, fixture.dir.path(), "");
     for _ in 0..5 {
-        desk.check(&[ANN, BOB]).await;
-        let ((), theirs) = tokio::join!(desk.archive(), other.archiver().expect("it has one").catch_up(soon()));
-        theirs.expect("archived");
+        fixture.check(&[ANN, BOB]).await;
+        let ((), other_result) =
+            tokio::join!(fixture.archive(), other.archiver().expect("an archiver").catch_up(test_deadline()));
+        other_result.expect("archived");
     }
-    let found = desk.verify(&[]).await;
-    assert_eq!((found.faults, found.records), (vec![], 1 + 10), "that the log was opened, and the checks");
-    assert_eq!(files(&desk.path("archive/blocks")).len() as u64, found.blocks);
+    let verification = fixture.verify(&[]).await;
+    assert_eq!((verification.faults, verification.records), (vec![], 1 + 10), "1 audit_opened record and 10 checks");
+    assert_eq!(list_files(&fixture.path("archive/blocks")).len() as u64, verification.blocks);
 }
 
 #[tokio::test]
-async fn a_batch_whose_answer_was_lost_is_in_the_log_once() {
-    let desk = Desk::open().await;
-    desk.fake.lose_writes(3);
-    desk.check(&[ANN]).await;
-    assert_eq!(desk.history(ANN).await.len(), 1);
+async fn retried_batch_is_archived_once() {
+    let fixture = AuditFixture::open().await;
+    fixture.fake.lose_writes(3);
+    fixture.check(&[ANN]).await;
+    assert_eq!(fixture.history(ANN).await.len(), 1);
 }
 
 #[tokio::test]
-async fn what_a_router_decided_before_it_died_is_published_by_the_next() {
-    let desk = Desk::open().await;
-    desk.check(&[ANN]).await;
-    // The head is replaced, and whoever has asked for it hears nothing.
-    desk.fake.lose_writes(1);
-    let (log, behind) = desk.audit.archiver().expect("it has one").catch_up(soon()).await.expect("it can be read");
+async fn next_round_publishes_committed_entries() {
+    let fixture = AuditFixture::open().await;
+    fixture.check(&[ANN]).await;
+    // The head is replaced, but the response to the router is lost.
+    fixture.fake.lose_writes(1);
+    let (log, behind) = fixture
+        .audit
+        .archiver()
+        .expect("an archiver")
+        .catch_up(test_deadline())
+        .await
+        .expect("the log should still be readable");
     assert!(behind && log.size() == 2);
-    assert_eq!(desk.history(ANN).await.len(), 1);
-    assert!(desk.verify(&[]).await.intact);
+    assert_eq!(fixture.history(ANN).await.len(), 1);
+    assert!(fixture.verify(&[]).await.intact);
 }
 
 #[tokio::test]
-async fn what_was_decided_for_an_archive_that_is_lost_goes_into_the_next_log() {
-    let desk = Desk::open().await;
-    desk.check(&[ANN]).await;
-    desk.fake.lose_writes(1);
-    desk.audit.archiver().expect("it has one").catch_up(soon()).await.expect("it can be read");
-    desk.audit.close(DEFAULT_TENANT_ID).await.expect("closed");
-    std::fs::remove_dir_all(desk.path("archive"))
-        .and_then(|()| std::fs::create_dir(desk.path("archive")))
+async fn unpublished_records_of_lost_archive_go_into_next_log() {
+    let fixture = AuditFixture::open().await;
+    fixture.check(&[ANN]).await;
+    fixture.fake.lose_writes(1);
+    fixture
+        .audit
+        .archiver()
+        .expect("an archiver")
+        .catch_up(test_deadline())
+        .await
+        .expect("the log should still be readable");
+    fixture.audit.close(DEFAULT_TENANT_ID).await.expect("closed");
+    std::fs::remove_dir_all(fixture.path("archive"))
+        .and_then(|()| std::fs::create_dir(fixture.path("archive")))
         .expect("emptied");
-    assert_eq!(desk.history(ANN).await.len(), 1);
+    assert_eq!(fixture.history(ANN).await.len(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn records_without_room_are_counted_in_a_gap() {
-    let desk = Desk::open().await;
-    desk.fake.answer_writes(Written::Fail);
+async fn dropped_records_are_counted_in_a_gap() {
+    let fixture = AuditFixture::open().await;
+    fixture.fake.set_write_mode(WriteMode::Fail);
     let record = dnc_proof::records::Record { at_ms: now_ms(), ..Default::default() };
     let full: dnc_proof::records::Records = std::iter::repeat_n(record, 2_048).collect();
-    let offered = (0..70).map(|_| desk.audit.recorder().others(None, dnc_proof::entry::Kind::Calls, full.clone()));
-    let dropped = offered.filter(|receipt| receipt.0.is_none()).count() as u64 * 2_048;
+    let receipts =
+        (0..70).map(|_| fixture.audit.recorder().record(None, dnc_proof::entry::RecordKind::Calls, full.clone()));
+    let dropped = receipts.filter(|receipt| receipt.0.is_none()).count() as u64 * 2_048;
     assert!(dropped > 0);
-    desk.fake.answer_writes(Written::Well);
-    assert!(desk.audit.recorder().is_replicated(desk.audit.recorder().so_far(), soon()).await);
-    desk.archive().await;
-    let gaps = desk.verify(&[]).await.gaps;
+    fixture.fake.set_write_mode(WriteMode::Normal);
+    assert!(
+        fixture.audit.recorder().wait_replicated(fixture.audit.recorder().current_receipt(), test_deadline()).await
+    );
+    fixture.archive().await;
+    let gaps = fixture.verify(&[]).await.gaps;
     assert!(gaps.iter().all(|gap| gap.cause == "dropped"), "{gaps:?}");
     assert_eq!(gaps.iter().filter_map(|gap| gap.records).sum::<u64>(), dropped);
 }
 
 #[tokio::test]
-async fn an_archive_that_is_an_older_copy_or_another_folder_is_not_added_to() {
-    let desk = Desk::open().await;
-    copy(&desk.path("archive"), &desk.path("old"));
+async fn outdated_or_wrong_archive_is_rejected() {
+    let fixture = AuditFixture::open().await;
+    copy_dir(&fixture.path("archive"), &fixture.path("old"));
     for _ in 0..2 {
-        desk.check(&[ANN]).await;
-        desk.archive().await;
+        fixture.check(&[ANN]).await;
+        fixture.archive().await;
     }
-    copy(&desk.path("old"), &desk.path("archive"));
-    let refused = desk.search(of_number(ANN)).await.expect_err("refused").to_string();
-    assert!(refused.contains("the log has 4 entries, but the archive has only 2"), "{refused}");
-    assert!(!desk.audit.verify().await.expect("verified").intact);
+    copy_dir(&fixture.path("old"), &fixture.path("archive"));
+    let error = fixture.search(number_filter(ANN)).await.expect_err("the search should fail").to_string();
+    assert!(error.contains("the log has 4 entries, but the archive has only 2"), "{error}");
+    assert!(!fixture.audit.verify().await.expect("verified").intact);
 
-    let elsewhere = tempfile::tempdir().expect("a folder");
-    let other = router(&desk.fake, elsewhere.path(), "");
+    let other_dir = tempfile::tempdir().expect("a directory");
+    let other = start_router(&fixture.fake, other_dir.path(), "");
     assert!(matches!(other.search(super::READER, Default::default()).await, Err(Error::OtherArchive)));
     other.close(DEFAULT_TENANT_ID).await.expect("closed");
     assert!(other.verify().await.expect("another log is opened").intact);
 }
 
 #[tokio::test]
-async fn another_cluster_goes_on_with_an_archive_only_if_it_is_told_to() {
-    let desk = Desk::open().await;
-    desk.check(&[ANN]).await;
-    desk.archive().await;
+async fn another_cluster_needs_take_over_to_continue_an_archive() {
+    let fixture = AuditFixture::open().await;
+    fixture.check(&[ANN]).await;
+    fixture.archive().await;
     let fake = other_cluster();
-    let asked = || v1::SearchAuditRequest { filter: Some(of_number(ANN)), ..v1::SearchAuditRequest::default() };
-    let Err(Error::OtherCluster(id)) = router(&fake, desk.folder.path(), "").search(READER, asked()).await else {
-        panic!("it was not refused");
+    let request = || v1::SearchAuditRequest { filter: Some(number_filter(ANN)), ..v1::SearchAuditRequest::default() };
+    let Err(Error::OtherCluster(id)) = start_router(&fake, fixture.dir.path(), "").search(READER, request()).await
+    else {
+        panic!("the other cluster should be rejected");
     };
-    let restored = router(&fake, desk.folder.path(), &id);
-    assert_eq!(restored.search(READER, asked()).await.expect("found").records.len(), 1);
+    let restored = start_router(&fake, fixture.dir.path(), &id);
+    assert_eq!(restored.search(READER, request()).await.expect("the search should succeed").records.len(), 1);
     assert!(
-        matches!(desk.search(of_number(ANN)).await, Err(Error::OtherCluster(_))),
-        "the first adds nothing any more"
+        matches!(fixture.search(number_filter(ANN)).await, Err(Error::OtherCluster(_))),
+        "the first cluster should no longer own the archive"
     );
-    let found = desk.verify(&[]).await;
-    assert_eq!((found.faults, found.gaps.len()), (vec![], 1), "what the first cluster had not archived is lost");
+    let verification = fixture.verify(&[]).await;
+    assert_eq!(
+        (verification.faults, verification.gaps.len()),
+        (vec![], 1),
+        "a gap should cover the first cluster's unarchived records"
+    );
 }
 
 #[tokio::test]
 async fn an_older_copy_continues_under_a_new_key_and_records_the_loss() {
-    let desk = Desk::open().await;
-    desk.check(&[ANN]).await;
-    desk.archive().await;
-    copy(&desk.path("archive"), &desk.path("old"));
+    let fixture = AuditFixture::open().await;
+    fixture.check(&[ANN]).await;
+    fixture.archive().await;
+    copy_dir(&fixture.path("archive"), &fixture.path("old"));
     for _ in 0..2 {
-        desk.check(&[ANN]).await;
-        desk.archive().await;
+        fixture.check(&[ANN]).await;
+        fixture.archive().await;
     }
-    let first_key = desk.key();
-    copy(&desk.path("old"), &desk.path("archive"));
-    desk.audit.close(DEFAULT_TENANT_ID).await.expect("closed");
-    let request = v1::SearchAuditRequest { filter: Some(of_number(ANN)), ..v1::SearchAuditRequest::default() };
-    let found = desk.audit.search(READER, request).await.expect("found");
-    assert_eq!((found.records.len(), found.omissions.len()), (1, 1));
-    assert_ne!(desk.key().to_string(), first_key.to_string());
-    let verified = desk.verify(&[]).await;
-    assert_eq!((verified.faults, verified.gaps.len()), (vec![], 1));
+    let first_key = fixture.public_key();
+    copy_dir(&fixture.path("old"), &fixture.path("archive"));
+    fixture.audit.close(DEFAULT_TENANT_ID).await.expect("closed");
+    let request = v1::SearchAuditRequest { filter: Some(number_filter(ANN)), ..v1::SearchAuditRequest::default() };
+    let page = fixture.audit.search(READER, request).await.expect("the search should succeed");
+    assert_eq!((page.records.len(), page.omissions.len()), (1, 1));
+    assert_ne!(fixture.public_key().to_string(), first_key.to_string());
+    let verification = fixture.verify(&[]).await;
+    assert_eq!((verification.faults, verification.gaps.len()), (vec![], 1));
 }
 
 #[tokio::test]
-async fn a_change_of_the_catalog_is_archived_and_then_forgotten_there() {
-    let desk = Desk::open().await;
-    desk.fake.tenant("acme");
-    desk.fake.change(Change::HoldLevel { at: Some(9) });
-    let found = desk.search(v1::AuditFilter { cluster: true, ..v1::AuditFilter::default() }).await.expect("found");
-    let events: Vec<&str> = found.iter().map(|record| record.event.as_str()).collect();
+async fn catalog_change_is_archived_and_then_trimmed() {
+    let fixture = AuditFixture::open().await;
+    fixture.fake.create_tenant("acme");
+    fixture.fake.change(Change::HoldLevel { at: Some(9) });
+    let records = fixture
+        .search(v1::AuditFilter { cluster: true, ..v1::AuditFilter::default() })
+        .await
+        .expect("the search should succeed");
+    let events: Vec<&str> = records.iter().map(|record| record.event.as_str()).collect();
     assert_eq!(
-        (events, found[1].details["tenant"].as_str()),
+        (events, records[1].details["tenant"].as_str()),
         (vec!["audit_opened", "tenant_created", "level_held"], "acme")
     );
-    assert!(desk.fake.known().catalog.audit.waiting.is_empty());
+    assert!(fixture.fake.snapshot().catalog.audit.waiting.is_empty());
 }

@@ -2,15 +2,15 @@
 
 mod archiving;
 mod indexing;
-mod keeping;
 mod reading;
+mod retention;
 mod strict;
 mod verifying;
 
 use std::path::PathBuf;
 
 use dnc_clock::now_ms;
-use dnc_cluster::testing::{Fake, clear, number};
+use dnc_cluster::testing::{FakeCluster, clear, number};
 use dnc_core::tenant::DEFAULT_TENANT_ID;
 use dnc_proof::proof::Proof;
 use dnc_proto::v1;

@@ -1,99 +1,110 @@
-//! What is changed, moved or removed is found with the public key alone.
+//! Tests that verification detects modified, moved and deleted files with only the public key.
 
-use dnc_proof::proof::BadProof;
+use dnc_proof::proof::ProofError;
 
 use super::*;
 
-async fn filled() -> Desk {
-    let desk = Desk::open().await;
+async fn fixture_with_records() -> AuditFixture {
+    let fixture = AuditFixture::open().await;
     for numbers in [&[ANN, BOB][..], &[BOB]] {
-        desk.check(numbers).await;
-        desk.archive().await;
+        fixture.check(numbers).await;
+        fixture.archive().await;
     }
-    desk
+    fixture
 }
 
 #[tokio::test]
-async fn a_flipped_bit_in_any_file_is_found() {
-    let desk = filled().await;
-    assert_eq!(desk.verify(&[]).await.faults, [""; 0]);
-    for file in files(&desk.path("archive")) {
+async fn flipped_bit_in_any_file_is_detected() {
+    let fixture = fixture_with_records().await;
+    assert_eq!(fixture.verify(&[]).await.faults, [""; 0]);
+    for file in list_files(&fixture.path("archive")) {
         let bytes = std::fs::read(&file).expect("read");
-        for at in (0..bytes.len()).step_by(41).chain([bytes.len() - 1]) {
+        for offset in (0..bytes.len()).step_by(41).chain([bytes.len() - 1]) {
             let mut changed = bytes.clone();
-            changed[at] ^= 1 << (at % 8);
+            changed[offset] ^= 1 << (offset % 8);
             std::fs::write(&file, changed).expect("written");
-            assert!(!desk.verify(&[]).await.intact, "byte {at} of {file:?}");
+            assert!(!fixture.verify(&[]).await.intact, "byte {offset} of {file:?}");
         }
         std::fs::write(&file, bytes).expect("written");
     }
 }
 
 #[tokio::test]
-async fn blocks_that_are_removed_or_exchanged_are_found() {
-    let desk = filled().await;
-    let [one, other] = &files(&desk.path("archive/blocks/default"))[..] else { panic!("not two blocks") };
-    let aside = desk.path("aside");
-    std::fs::rename(one, &aside).expect("moved");
-    assert_eq!(desk.verify(&[]).await.diagnostics[0].code, "audit_block_missing");
-    std::fs::rename(other, one).and_then(|()| std::fs::rename(&aside, other)).expect("exchanged");
-    assert_eq!(desk.verify(&[]).await.faults.len(), 2);
+async fn removed_or_swapped_blocks_are_detected() {
+    let fixture = fixture_with_records().await;
+    let [one, other] = &list_files(&fixture.path("archive/blocks/default"))[..] else {
+        panic!("expected exactly 2 blocks")
+    };
+    let temp_path = fixture.path("aside");
+    std::fs::rename(one, &temp_path).expect("moved");
+    assert_eq!(fixture.verify(&[]).await.diagnostics[0].code, "audit_block_missing");
+    std::fs::rename(other, one).and_then(|()| std::fs::rename(&temp_path, other)).expect("exchanged");
+    assert_eq!(fixture.verify(&[]).await.faults.len(), 2);
 }
 
 #[tokio::test]
-async fn an_older_copy_and_a_rewritten_log_are_refused_with_a_checkpoint_of_before() {
-    let desk = filled().await;
-    copy(&desk.path("archive"), &desk.path("old"));
+async fn earlier_checkpoint_detects_rollback_and_rewrite() {
+    let fixture = fixture_with_records().await;
+    copy_dir(&fixture.path("archive"), &fixture.path("old"));
     for _ in 0..2 {
-        desk.check(&[ANN]).await;
-        desk.archive().await;
+        fixture.check(&[ANN]).await;
+        fixture.archive().await;
     }
-    let seen = desk.verify(&[]).await.checkpoint;
-    assert!(desk.verify(&[&seen]).await.intact);
-    copy(&desk.path("old"), &desk.path("archive"));
-    assert!(desk.verify(&[]).await.intact, "by itself it is a log like any other");
-    assert_eq!(desk.verify(&[&seen]).await.diagnostics[0].code, "audit_log_older_copy");
+    let checkpoint = fixture.verify(&[]).await.checkpoint;
+    assert!(fixture.verify(&[&checkpoint]).await.intact);
+    copy_dir(&fixture.path("old"), &fixture.path("archive"));
+    assert!(fixture.verify(&[]).await.intact, "an older copy looks valid without a checkpoint");
+    assert_eq!(fixture.verify(&[&checkpoint]).await.diagnostics[0].code, "audit_log_older_copy");
     // Anyone with the keys can continue from there.
-    let cluster = std::fs::read_to_string(desk.path("archive/cluster")).expect("read");
-    let other = router(&other_cluster(), desk.folder.path(), cluster.trim());
+    let cluster = std::fs::read_to_string(fixture.path("archive/cluster")).expect("read");
+    let other = start_router(&other_cluster(), fixture.dir.path(), cluster.trim());
     for _ in 0..2 {
-        other.archiver().expect("an archiver").catch_up(soon()).await.expect("archived");
+        other.archiver().expect("an archiver").catch_up(test_deadline()).await.expect("archived");
         check_at(&other, DEFAULT_TENANT_ID, now_ms(), &[BOB], clear("federal")).await;
     }
-    assert_eq!(desk.verify(&[&seen]).await.diagnostics[0].code, "audit_log_rewritten");
+    assert_eq!(fixture.verify(&[&checkpoint]).await.diagnostics[0].code, "audit_log_rewritten");
 }
 
 #[tokio::test]
 async fn a_log_of_full_tiles_is_verified_and_proves_its_first_record() {
-    let desk = filled().await;
-    let id = desk.history(ANN).await.remove(0).id;
-    let resumed = |at: u32| dnc_proof::entry::Statement::Resumed { run: at.to_string() };
-    desk.audit.archiver().expect("it has one").say((0..600).map(resumed).collect()).await.expect("said");
-    assert!(!desk.path("archive/tile/0/000.p").exists() && desk.verify(&[]).await.intact);
-    assert!(desk.prove(&id).await.expect("proven").verify(&desk.key()).is_ok());
-    std::fs::write(desk.path("archive/tile/0/000"), [0; 8_192]).expect("written");
-    assert!(matches!(desk.search(of_number(ANN)).await, Err(Error::Damaged { .. })), "no block is passed over");
+    let fixture = fixture_with_records().await;
+    let id = fixture.history(ANN).await.remove(0).id;
+    let resumed = |run: u32| dnc_proof::entry::Statement::Resumed { run: run.to_string() };
+    fixture
+        .audit
+        .archiver()
+        .expect("an archiver")
+        .append_statements((0..600).map(resumed).collect())
+        .await
+        .expect("append the statements");
+    assert!(!fixture.path("archive/tile/0/000.p").exists() && fixture.verify(&[]).await.intact);
+    assert!(fixture.prove(&id).await.expect("proven").verify(&fixture.public_key()).is_ok());
+    std::fs::write(fixture.path("archive/tile/0/000"), [0; 8_192]).expect("written");
+    assert!(
+        matches!(fixture.search(number_filter(ANN)).await, Err(Error::Corrupt { .. })),
+        "no block should be silently skipped"
+    );
 }
 
 #[tokio::test]
-async fn a_proof_holds_with_its_key_and_with_no_field_changed() {
-    let desk = filled().await;
-    let file = desk.prove(&desk.history(ANN).await[0].id).await.expect("proven").encode();
-    let verify = |file: &str| Proof::decode(file)?.verify(&desk.key()).map(|proven| proven.outcome.verdict);
+async fn proof_fails_with_wrong_key_or_modified_field() {
+    let fixture = fixture_with_records().await;
+    let file = fixture.prove(&fixture.history(ANN).await[0].id).await.expect("proven").encode();
+    let verify = |file: &str| Proof::decode(file)?.verify(&fixture.public_key()).map(|proven| proven.outcome.verdict);
     assert_eq!(verify(&file), Ok("CLEAR".into()));
-    assert!(!file.contains("12015550101"), "it shows no other record");
-    for (before, after, why) in [
-        ("12015550100", "12015550101", BadProof::NotInBlock),
-        ("CLEAR", "LISTED", BadProof::NotInBlock),
-        ("call-1", "call-2", BadProof::NotInBlock),
-        ("dialer", "nobody", BadProof::NotInBlock),
-        ("\"at_ms\": 1", "\"at_ms\": 2", BadProof::NotInBlock),
-        ("\"row\": 0", "\"row\": 1", BadProof::NotInBlock),
-        ("default", "another", BadProof::NotInLog),
-        ("\"row\"", "\"verdict\": \"CLEAR\", \"row\"", BadProof::Form),
+    assert!(!file.contains("12015550101"), "the proof should reveal no other record");
+    for (before, after, error) in [
+        ("12015550100", "12015550101", ProofError::NotInBlock),
+        ("CLEAR", "LISTED", ProofError::NotInBlock),
+        ("call-1", "call-2", ProofError::NotInBlock),
+        ("dialer", "nobody", ProofError::NotInBlock),
+        ("\"at_ms\": 1", "\"at_ms\": 2", ProofError::NotInBlock),
+        ("\"row\": 0", "\"row\": 1", ProofError::NotInBlock),
+        ("default", "another", ProofError::NotInLog),
+        ("\"row\"", "\"verdict\": \"CLEAR\", \"row\"", ProofError::Malformed),
     ] {
-        assert_eq!(verify(&file.replace(before, after)), Err(why), "{after}");
+        assert_eq!(verify(&file.replace(before, after)), Err(error), "{after}");
     }
-    let other = Desk::open().await.key();
-    assert!(matches!(Proof::decode(&file).expect("a proof").verify(&other), Err(BadProof::Checkpoint(_))));
+    let other = AuditFixture::open().await.public_key();
+    assert!(matches!(Proof::decode(&file).expect("a proof").verify(&other), Err(ProofError::Checkpoint(_))));
 }

@@ -35,9 +35,10 @@ impl Service for BackupApi {
     fn tasks(&self, context: &Context) -> Vec<Task> {
         let (backups, stop, search) = (self.backups.clone(), context.stop.clone(), context.predecessor_search.clone());
         vec![Box::pin(async move {
-            // An empty backup would hide those of a predecessor.
+            // Wait until the router knows whether this cluster replaces a lost one. A backup of the empty cluster would
+            // hide the lost cluster's backups.
             if stop.run_until_cancelled(search.cancelled()).await.is_some() {
-                backups.follow_schedule().await;
+                backups.run_schedule().await;
             }
         })]
     }

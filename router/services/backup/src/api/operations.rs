@@ -1,4 +1,4 @@
-//! Backups and restores.
+//! Handlers for the backup and restore operations.
 
 use dnc_api::grpc::{Responses, with_progress};
 use dnc_api::{Call, Result};
@@ -8,14 +8,14 @@ use dnc_proto::v1;
 use crate::BackupApi;
 
 impl BackupApi {
-    /// The backup service, if the client may use this location.
-    pub(crate) fn backups_at(&self, call: &Call, place: &str) -> Result<crate::Backups> {
-        self.backups.authorize(&call.principal()?, place)?;
+    /// Returns the backup service if the client may use `location`.
+    pub(crate) fn authorized_backups(&self, call: &Call, location: &str) -> Result<crate::Backups> {
+        self.backups.authorize(&call.principal()?, location)?;
         Ok(self.backups.clone())
     }
 
     pub(crate) async fn list_backups(&self, call: &Call, request: v1::ListBackupsRequest) -> Result<v1::BackupList> {
-        Ok(self.backups_at(call, &request.place)?.list(&request.place).await?)
+        Ok(self.authorized_backups(call, &request.place)?.list(&request.place).await?)
     }
 
     pub(crate) async fn start_fresh(&self, call: &Call, _: v1::StartFreshRequest) -> Result<v1::StartedFresh> {
@@ -26,17 +26,19 @@ impl BackupApi {
     }
 
     pub(crate) async fn confirm_restore(&self, _: &Call, _: v1::ConfirmRestoreRequest) -> Result<v1::RestoreConfirmed> {
-        Ok(self.backups.confirm().await?)
+        Ok(self.backups.confirm_restore().await?)
     }
 
     pub(crate) async fn get_backup_status(&self, _: &Call, _: v1::GetBackupStatusRequest) -> Result<v1::BackupStatus> {
         let status = self.backups.status();
-        let log = status.log_problem.map(|why| reason!("change_log_failing").message(why));
-        let problems: Vec<_> =
-            log.into_iter().chain(status.backup_problem.map(|why| reason!("backup_failing").message(why))).collect();
+        let log_problem = status.log_problem.map(|message| reason!("change_log_failing").message(message));
+        let problems: Vec<_> = log_problem
+            .into_iter()
+            .chain(status.backup_problem.map(|message| reason!("backup_failing").message(message)))
+            .collect();
         Ok(v1::BackupStatus {
             location: self.location.clone(),
-            recovery_point: status.recovery_point_ms.map(dnc_clock::time).unwrap_or_default(),
+            recovery_point: status.recovery_point_ms.map(dnc_clock::format_rfc3339).unwrap_or_default(),
             problems: dnc_diagnostic::messages(&problems),
             diagnostics: problems,
         })
@@ -47,7 +49,7 @@ impl BackupApi {
         call: &Call,
         request: v1::CreateBackupRequest,
     ) -> Result<Responses<v1::BackupEvent>> {
-        let backups = self.backups_at(call, &request.place)?;
+        let backups = self.authorized_backups(call, &request.place)?;
         Ok(backup_events(async move |progress| backups.create(&request.place, &progress).await))
     }
 
@@ -56,7 +58,7 @@ impl BackupApi {
         call: &Call,
         request: v1::VerifyBackupRequest,
     ) -> Result<Responses<v1::BackupEvent>> {
-        let backups = self.backups_at(call, &request.place)?;
+        let backups = self.authorized_backups(call, &request.place)?;
         Ok(backup_events(async move |progress| backups.verify(&request.place, &request.name, &progress).await))
     }
 
@@ -65,8 +67,8 @@ impl BackupApi {
         call: &Call,
         request: v1::RestoreBackupRequest,
     ) -> Result<Responses<v1::BackupEvent>> {
-        let (backups, by) = (self.backups_at(call, &request.place)?, call.principal()?);
-        Ok(backup_events(async move |progress| backups.restore(&by, &request, &progress).await))
+        let (backups, principal) = (self.authorized_backups(call, &request.place)?, call.principal()?);
+        Ok(backup_events(async move |progress| backups.restore(&principal, &request, &progress).await))
     }
 }
 

@@ -1,4 +1,5 @@
-//! Backups over REST. Each call answers when it is done, which takes as long as it takes; a caller that leaves ends it.
+//! REST handlers for backups. Each responds only when its operation has finished, and a client disconnect cancels the
+//! operation.
 
 use std::sync::Arc;
 
@@ -17,17 +18,17 @@ use utoipa_axum::routes;
 
 use crate::{BackupApi, Error, Progress};
 
-/// Where backups are.
+/// The backup location to list.
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct PlaceParams {
+pub struct LocationParams {
     /// The backup location: `file:///directory` on the router's machine, or `s3://bucket/path`.
     #[param(max_length = 2048, format = "backup-place")]
     place: String,
 }
 
-/// The routes.
+/// Returns the routes that list, create, verify and restore backups.
 pub fn routes() -> OpenApiRouter<Arc<BackupApi>> {
     OpenApiRouter::new().routes(routes!(list, create)).routes(routes!(verify)).routes(routes!(restore))
 }
@@ -38,15 +39,18 @@ pub fn routes() -> OpenApiRouter<Arc<BackupApi>> {
     path = "/api/v1/cluster/backups",
     operation_id = "list_backups",
     tag = "cluster",
-    params(PlaceParams),
+    params(LocationParams),
     responses((status = 200, description = "The backups, newest first.", body = v1::BackupList))
 )]
 pub async fn list(
     State(api): State<Arc<BackupApi>>,
     call: Call,
-    Params(PlaceParams { place }): Params<PlaceParams>,
+    Params(LocationParams { place }): Params<LocationParams>,
 ) -> Result<Json<v1::BackupList>, Problem> {
-    api.list_backups(&call, v1::ListBackupsRequest { place }).await.map(Json).map_err(|why| Problem::of(&*why.0))
+    api.list_backups(&call, v1::ListBackupsRequest { place })
+        .await
+        .map(Json)
+        .map_err(|error| Problem::from_failure(&*error.0))
 }
 
 /// Creates an online backup that includes every write acknowledged before it started.
@@ -64,10 +68,10 @@ pub async fn list(
 pub async fn create(
     State(api): State<Arc<BackupApi>>,
     call: Call,
-    Body(asked): Body<v1::CreateBackupRequest>,
+    Body(request): Body<v1::CreateBackupRequest>,
 ) -> Result<Json<v1::BackupResult>, Problem> {
-    let backups = api.backups_at(&call, &asked.place).map_err(parameter_problem)?;
-    untold(async move |progress: Progress| backups.create(&asked.place, &progress).await).await
+    let backups = api.authorized_backups(&call, &request.place).map_err(parameter_problem)?;
+    run_in_task(async move |progress: Progress| backups.create(&request.place, &progress).await).await
 }
 
 /// Reads a backup and verifies its checksums.
@@ -86,10 +90,10 @@ pub async fn create(
 pub async fn verify(
     State(api): State<Arc<BackupApi>>,
     call: Call,
-    Body(asked): Body<v1::VerifyBackupRequest>,
+    Body(request): Body<v1::VerifyBackupRequest>,
 ) -> Result<Json<v1::BackupResult>, Problem> {
-    let backups = api.backups_at(&call, &asked.place).map_err(parameter_problem)?;
-    untold(async move |progress: Progress| backups.verify(&asked.place, &asked.name, &progress).await).await
+    let backups = api.authorized_backups(&call, &request.place).map_err(parameter_problem)?;
+    run_in_task(async move |progress: Progress| backups.verify(&request.place, &request.name, &progress).await).await
 }
 
 /// Restores a backup into a newly bootstrapped cluster, and optionally replays the change log.
@@ -110,20 +114,20 @@ pub async fn verify(
 pub async fn restore(
     State(api): State<Arc<BackupApi>>,
     call: Call,
-    Body(asked): Body<v1::RestoreBackupRequest>,
+    Body(request): Body<v1::RestoreBackupRequest>,
 ) -> Result<Json<v1::BackupResult>, Problem> {
-    let backups = api.backups_at(&call, &asked.place).map_err(parameter_problem)?;
-    let by = call.principal().map_err(parameter_problem)?;
-    untold(async move |progress: Progress| backups.restore(&by, &asked, &progress).await).await
+    let backups = api.authorized_backups(&call, &request.place).map_err(parameter_problem)?;
+    let principal = call.principal().map_err(parameter_problem)?;
+    run_in_task(async move |progress: Progress| backups.restore(&principal, &request, &progress).await).await
 }
 
-/// Does it apart from the request, so that it ends in order when the caller leaves; nobody is told how far it is.
-async fn untold<F>(work: impl FnOnce(Progress) -> F + Send + 'static) -> Result<Json<v1::BackupResult>, Problem>
+/// Runs `work` in its own task, so that it can stop cleanly if the client disconnects. Progress events are discarded.
+async fn run_in_task<F>(work: impl FnOnce(Progress) -> F + Send + 'static) -> Result<Json<v1::BackupResult>, Problem>
 where
     F: Future<Output = Result<v1::BackupResult, Error>> + Send,
 {
-    let (sender, _caller) = mpsc::channel(1);
-    let running = tokio::spawn(actor::along(async move { work(Progress::new(sender)).await }).in_current_span());
-    let done = running.await.map_err(|_| Problem::of(&Error::Unexpected))?;
-    done.map(Json).map_err(|why| Problem::of(&why))
+    let (sender, _receiver) = mpsc::channel(1);
+    let task = tokio::spawn(actor::inherit(async move { work(Progress::new(sender)).await }).in_current_span());
+    let result = task.await.map_err(|_| Problem::from_failure(&Error::Unexpected))?;
+    result.map(Json).map_err(|error| Problem::from_failure(&error))
 }

@@ -1,13 +1,15 @@
-//! The change log: what a cluster has acknowledged since its full backups, next to them (`docs/adr/0014`).
+//! The change log: the writes that a cluster has acknowledged since its full backups, stored in the same location
+//! (`docs/adr/0014`).
 //!
 //! ```text
-//! changes-CLUSTER/head.json                 how far the log reaches, and which router writes it
+//! changes-CLUSTER/head.json                 the latest checkpoint, and which router writes the log
 //! changes-CLUSTER/TIME-HASH.changes         a segment: changed entries, and the catalog if it has changed
-//! changes-CLUSTER/lists/REGISTRY-VERSION    a list version that no full backup has
+//! changes-CLUSTER/lists/REGISTRY-VERSION    a list version that is in no full backup
 //! ```
 //!
-//! Replaying a change twice or out of order is harmless, so routers need no lock. Whether the log is complete follows from the feed
-//! positions in its files ([`coverage`]), never from their names or from clocks.
+//! Replaying a change twice or out of order is harmless, so routers need no lock. Each shard numbers its changes in a
+//! feed. The feed positions in the files determine whether the log is complete ([`coverage`]); file names and clocks
+//! never do.
 
 mod coverage;
 mod lists;
@@ -19,28 +21,28 @@ use dnc_core::catalog::Catalog;
 use dnc_core::changes::EntryChange;
 use dnc_core::feed::Topic;
 use dnc_core::ids::ShardId;
-use dnc_core::query::{ShardAnswer, ShardQuery};
+use dnc_core::query::{QueryResponse, ShardQuery};
 use dnc_core::{codec, hex};
 use futures::{StreamExt, TryStreamExt};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
-pub use self::replay::{Damage, Erasures, Replay, Target, entry_key};
-pub use self::writer::Writer;
-use super::catalog::Kept;
-use super::store::Store;
-use super::{ASK, Error};
+pub use self::replay::{Erasures, LogCorruption, Replay, RestoreTarget, entry_key};
+pub use self::writer::ChangeLogWriter;
+use super::catalog::CatalogBackup;
+use super::store::BackupStore;
+use super::{Error, SHARD_TIMEOUT};
 
-/// The name of the head.
-pub const HEAD: &str = "head.json";
+/// The name of the file that stores the [`Head`].
+pub const HEAD_FILE: &str = "head.json";
 const SEGMENT_SUFFIX: &str = ".changes";
-/// The largest segment, in bytes: it may contain the largest catalog.
-const MAX_SEGMENT: usize = 300 << 20;
-/// Segments that are this much older than a backup are still read with it, in case clocks differ.
-const MARGIN_MS: u64 = 600_000;
-/// Concurrent requests to shards or to the backup location.
-const AT_ONCE: usize = 16;
+/// Large enough for a segment that contains the largest possible catalog.
+const MAX_SEGMENT_BYTES: usize = 300 << 20;
+/// Segments up to this much older than a backup are still read with it, to allow for clock skew.
+const CLOCK_SKEW_MARGIN_MS: u64 = 600_000;
+/// Applies to requests to shards and to the backup location.
+const MAX_CONCURRENT_REQUESTS: usize = 16;
 
 /// A position in a shard's feed of changes. A recovery without a quorum starts a new generation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -49,37 +51,38 @@ pub struct FeedPosition {
     pub after: u64,
 }
 
-/// A state of the cluster, which includes every change that was acknowledged before a time.
+/// A cluster state that includes every change acknowledged before `through_ms`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Checkpoint {
-    /// That time, in milliseconds since 1970.
+    /// Milliseconds since the Unix epoch.
     pub through_ms: u64,
     /// See [`content_revision`].
     pub catalog_revision: u64,
-    /// By shard.
+    /// The feed position of each shard, indexed by shard ID.
     pub positions: Vec<FeedPosition>,
 }
 
-/// The end of the log.
+/// The log's latest checkpoint and current writer.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Head {
     pub checkpoint: Checkpoint,
-    /// The router that writes, and since when; `None` if it has stopped.
+    /// The writing router's lease ID and the time it took over, in Unix milliseconds. `None` if the writer has shut
+    /// down.
     pub writer: Option<(u64, u64)>,
     /// Set until there is a full backup from after the gap.
     pub gap: Option<Gap>,
 }
 
-/// Changes that a feed dropped before they were written.
+/// Changes that a shard's feed discarded before they reached the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gap {
     /// The log is complete up to this time.
     pub after_ms: u64,
-    /// When it was found.
+    /// When the gap was detected.
     pub found_ms: u64,
 }
 
-/// The changes between two states.
+/// The changes between two checkpoints.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Segment {
     from: Vec<FeedPosition>,
@@ -91,41 +94,41 @@ struct Segment {
 /// The catalog at the revision of its segment.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct CatalogCopy {
-    /// It differs from the previous copy by changes between these times.
+    /// The earliest and latest possible times of the catalog changes since the previous copy.
     changed_ms: (u64, u64),
-    kept: Kept,
+    kept: CatalogBackup,
 }
 
 /// One cluster's change log in a backup location.
 #[derive(Clone)]
 pub struct ChangeLog {
-    store: Store,
+    store: BackupStore,
     cluster_id: String,
     directory: String,
 }
 
-/// The revision of the last change that a restore brings back.
+/// Returns the revision of the last catalog change that affects restorable data.
 fn content_revision(catalog: &Catalog) -> u64 {
     catalog.view_revision.max(catalog.keys.revision)
 }
 
-/// Where the feeds of all shards end now.
+/// Returns the current end position of each shard's change feed.
 pub async fn feed_ends(cluster: &SharedCluster) -> Result<Vec<FeedPosition>, Error> {
-    let known = cluster.known();
+    let snapshot = cluster.snapshot();
     let end = |shard: ShardId| {
         // If the shard is recovered meanwhile, its new generation is read from the start.
-        let generation = known.catalog.generation(shard);
+        let generation = snapshot.catalog.generation(shard);
         async move {
             let query = ShardQuery::Feed { topic: Topic::Changes, after: None, wait_ms: 0 };
-            match cluster.query(shard, &query, Instant::now() + ASK).await? {
-                ShardAnswer::Feed(page) => Ok(FeedPosition { generation, after: page.end }),
+            match cluster.query(shard, &query, Instant::now() + SHARD_TIMEOUT).await? {
+                QueryResponse::Feed(page) => Ok(FeedPosition { generation, after: page.end }),
                 _ => Err(Error::Unexpected),
             }
         }
     };
-    futures::stream::iter((0..known.catalog.shard_map.shards()).map(ShardId))
+    futures::stream::iter((0..snapshot.catalog.shard_map.shards()).map(ShardId))
         .map(end)
-        .buffered(AT_ONCE)
+        .buffered(MAX_CONCURRENT_REQUESTS)
         .try_collect()
         .await
 }
@@ -134,8 +137,8 @@ fn digest(bytes: &[u8]) -> String {
     hex(&Sha256::digest(bytes)[..16])
 }
 
-/// The time and the digest in a segment's name.
-fn parse_name(name: &str) -> Option<(u64, &str)> {
+/// Parses a segment's file name into its time (Unix milliseconds) and digest.
+fn parse_segment_name(name: &str) -> Option<(u64, &str)> {
     let (time, digest) = name.strip_suffix(SEGMENT_SUFFIX)?.split_once('-')?;
     Some((time.parse().ok()?, digest))
 }
@@ -148,53 +151,62 @@ impl Head {
 }
 
 impl ChangeLog {
-    pub fn new(store: &Store, cluster_id: &str) -> Self {
+    pub fn new(store: &BackupStore, cluster_id: &str) -> Self {
         Self { store: store.clone(), cluster_id: cluster_id.into(), directory: format!("changes-{cluster_id}") }
     }
 
-    /// The head. One that is corrupt counts as missing: it only repeats what the segments say, and the time.
+    /// Reads the head. A corrupt head is treated as missing, because apart from its time it only repeats what the
+    /// segments contain.
     pub async fn head(&self) -> Result<Option<Head>, Error> {
-        Ok(self.store.plain(&self.directory, HEAD).await?.and_then(|bytes| serde_json::from_slice(&bytes).ok()))
+        Ok(self
+            .store
+            .read_plaintext(&self.directory, HEAD_FILE)
+            .await?
+            .and_then(|bytes| serde_json::from_slice(&bytes).ok()))
     }
 
-    /// Deletes the segments that a backup from this time does not need.
+    /// Deletes the segments that the oldest retained backup does not need.
     pub async fn prune(&self, oldest_backup_ms: u64) -> Result<(), Error> {
         let mut names = self.store.files(&self.directory).await?;
-        names.retain(|name| parse_name(name).is_some_and(|(ms, _)| ms + MARGIN_MS < oldest_backup_ms));
+        names.retain(|name| {
+            parse_segment_name(name).is_some_and(|(ms, _)| ms + CLOCK_SKEW_MARGIN_MS < oldest_backup_ms)
+        });
         let delete = |name: String| async move { self.store.delete(&self.directory, &name).await };
-        futures::stream::iter(names).map(delete).buffer_unordered(AT_ONCE).try_collect().await
+        futures::stream::iter(names).map(delete).buffer_unordered(MAX_CONCURRENT_REQUESTS).try_collect().await
     }
 
     async fn write_head(&self, head: &Head) -> Result<(), Error> {
-        self.store.put(&self.directory, HEAD, &serde_json::to_vec(head).expect("numbers are JSON")).await
+        self.store
+            .put(&self.directory, HEAD_FILE, &serde_json::to_vec(head).expect("the head should serialize to JSON"))
+            .await
     }
 
-    /// Returns its size.
+    /// Writes a segment and returns its encoded size in bytes.
     async fn write_segment(&self, segment: Segment, now_ms: u64) -> Result<usize, Error> {
         let encoding = tokio::task::spawn_blocking(move || {
             let bytes = codec::encode(&segment);
             (format!("{now_ms:013}-{}{SEGMENT_SUFFIX}", digest(&bytes)), bytes)
         });
-        let (name, bytes) = encoding.await.map_err(|_| Error::Stopping)?;
+        let (name, bytes) = encoding.await.map_err(|_| Error::ShuttingDown)?;
         self.store.put(&self.directory, &name, &bytes).await?;
         Ok(bytes.len())
     }
 
-    /// The names of the segments that may have changes from after a time, oldest first.
+    /// Returns the names of the segments that may contain changes after `since_ms`, oldest first.
     async fn segments_since(&self, since_ms: u64) -> Result<Vec<String>, Error> {
         let mut names = self.store.files(&self.directory).await?;
-        names.retain(|name| parse_name(name).is_some_and(|(ms, _)| ms + MARGIN_MS >= since_ms));
+        names.retain(|name| parse_segment_name(name).is_some_and(|(ms, _)| ms + CLOCK_SKEW_MARGIN_MS >= since_ms));
         Ok(names)
     }
 
     async fn read_segment(&self, name: String) -> Result<Segment, Error> {
-        let bytes = self.store.read_unlisted(&self.directory, &name).await?.all(MAX_SEGMENT).await?;
+        let bytes = self.store.read_unlisted(&self.directory, &name).await?.read_to_end(MAX_SEGMENT_BYTES).await?;
         let decoding = tokio::task::spawn_blocking(move || {
-            if parse_name(&name).is_none_or(|(_, expected)| expected != digest(&bytes)) {
-                return Err(Error::damaged(&name, "its SHA-256 does not match its name"));
+            if parse_segment_name(&name).is_none_or(|(_, expected)| expected != digest(&bytes)) {
+                return Err(Error::corrupt(&name, "its SHA-256 does not match its name"));
             }
-            codec::decode(&bytes).map_err(|why| Error::damaged(&name, why.to_string()))
+            codec::decode(&bytes).map_err(|error| Error::corrupt(&name, error.to_string()))
         });
-        decoding.await.map_err(|_| Error::Stopping)?
+        decoding.await.map_err(|_| Error::ShuttingDown)?
     }
 }

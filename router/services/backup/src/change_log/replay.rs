@@ -1,4 +1,5 @@
-//! Reads the change log for a restore: once to verify it and to learn what it has, and once more for its changes.
+//! Reads the change log for a restore. The first pass verifies and indexes the segments, and the second returns their
+//! changes.
 
 use std::collections::BTreeMap;
 
@@ -11,25 +12,24 @@ use futures::{Stream, StreamExt, TryStreamExt};
 
 use super::coverage::{Span, complete_through};
 use super::{ChangeLog, Checkpoint, Segment};
-use crate::catalog::{Kept, KeptKeys};
+use crate::catalog::{ApiKeyBackup, CatalogBackup};
 use crate::manifest::Manifest;
 use crate::{Error, Progress};
 
-/// Segments that are read concurrently.
-const AT_ONCE: usize = 8;
+const MAX_CONCURRENT_READS: usize = 8;
 
 /// How much of the change log a restore applies. Erasures and key revocations always apply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Target {
-    /// None of it.
+pub enum RestoreTarget {
+    /// Only the full backup.
     Backup,
     /// The changes up to this time, in milliseconds since 1970.
     Until(u64),
-    /// All of it.
+    /// The whole change log.
     Latest,
 }
 
-/// What identifies an opt-out, or an exemption, which has no registry.
+/// Identifies an opt-out or an exemption. The registry is `None` for an exemption.
 type EntryKey = (PhoneNumber, TenantId, Option<RegistryId>, RequestId);
 
 /// The entries whose personal details were erased, as they were after the last erasure.
@@ -38,55 +38,56 @@ pub struct Erasures(BTreeMap<EntryKey, (u64, Record)>);
 
 /// Changes that were written to the log, and cannot be read back.
 #[derive(Clone, Debug)]
-pub struct Damage {
+pub struct LogCorruption {
     /// The first corrupt segment; `None` if segments are missing.
     pub file: Option<String>,
     /// A restore is complete only up to this time, in milliseconds since 1970.
     pub complete_through_ms: u64,
 }
 
-/// What the change log adds to a backup.
+/// The result of scanning the change log: the changes to apply on top of a full backup.
 pub struct Replay {
     log: ChangeLog,
-    target: Target,
+    target: RestoreTarget,
     /// The segments with changes to apply.
     segments: Vec<String>,
-    first_damaged: Option<String>,
+    first_corrupt: Option<String>,
     /// The catalog and its revision, if it has changed since the backup.
-    pub catalog: Option<(u64, Kept)>,
+    pub catalog: Option<(u64, CatalogBackup)>,
     /// The API keys at the end of the log and their revision, if the catalog has changed since the backup.
-    pub last_keys: Option<(u64, KeptKeys)>,
+    pub last_keys: Option<(u64, ApiKeyBackup)>,
     pub erasures: Erasures,
     /// Changes after this time may be missing.
     pub complete_through_ms: u64,
     /// The time of the last change that is not applied.
-    pub later_ms: Option<u64>,
-    /// What is wrong with the log.
+    pub last_skipped_ms: Option<u64>,
+    /// Warnings about corrupt or missing parts of the log.
     pub notes: Vec<Diagnostic>,
 }
 
-/// The state from which a backup can be continued, unless it is from before feature level 5.
-pub fn start(backup: &Manifest) -> Option<Checkpoint> {
+/// Returns the checkpoint at which the change log continues `backup`, or `None` for a backup from below feature
+/// level 5.
+pub fn start_checkpoint(backup: &Manifest) -> Option<Checkpoint> {
     let positions = backup.feed_positions.clone()?;
-    Some(Checkpoint { through_ms: backup.began_ms(), catalog_revision: backup.revision, positions })
+    Some(Checkpoint { through_ms: backup.started_ms(), catalog_revision: backup.revision, positions })
 }
 
 pub fn entry_key(record: &Record) -> Option<EntryKey> {
     match record {
-        Record::Suppression { number, registry, suppression: it, .. } => {
-            Some((*number, it.tenant, Some(*registry), it.id))
+        Record::Suppression { number, registry, suppression: entry, .. } => {
+            Some((*number, entry.tenant, Some(*registry), entry.id))
         }
-        Record::Exemption { number, exemption: it, .. } => Some((*number, it.tenant, None, it.id)),
+        Record::Exemption { number, exemption: entry, .. } => Some((*number, entry.tenant, None, entry.id)),
         Record::Counts { .. } => None,
     }
 }
 
-impl Target {
+impl RestoreTarget {
     fn includes(self, at_ms: u64) -> bool {
         match self {
-            Target::Backup => false,
-            Target::Until(until_ms) => at_ms <= until_ms,
-            Target::Latest => true,
+            RestoreTarget::Backup => false,
+            RestoreTarget::Until(until_ms) => at_ms <= until_ms,
+            RestoreTarget::Latest => true,
         }
     }
 }
@@ -99,20 +100,24 @@ impl Erasures {
         }
     }
 
-    /// Erases an entry's details if they were erased later. Whether the entry has ended stays as it is.
+    /// Erases the entry's personal details if the log has an erasure for it. Never changes whether the entry is
+    /// removed.
     pub fn apply(&self, record: &mut Record) {
         let Some((_, erased)) = entry_key(record).and_then(|key| self.0.get(&key)) else { return };
         let (removal, erased) = match (record, erased) {
             (
                 Record::Suppression { suppression, removal, .. },
-                Record::Suppression { suppression: left, removal: how, .. },
+                Record::Suppression { suppression: redacted, removal: redacted_removal, .. },
             ) => {
-                suppression.details.clone_from(&left.details);
-                (removal, how)
+                suppression.details.clone_from(&redacted.details);
+                (removal, redacted_removal)
             }
-            (Record::Exemption { exemption, removal, .. }, Record::Exemption { exemption: left, removal: how, .. }) => {
-                exemption.details.clone_from(&left.details);
-                (removal, how)
+            (
+                Record::Exemption { exemption, removal, .. },
+                Record::Exemption { exemption: redacted, removal: redacted_removal, .. },
+            ) => {
+                exemption.details.clone_from(&redacted.details);
+                (removal, redacted_removal)
             }
             _ => return,
         };
@@ -123,39 +128,45 @@ impl Erasures {
 }
 
 impl Replay {
-    /// Reads and verifies every segment since a backup. A damaged one is skipped, which ends the time that is complete.
-    pub async fn scan(log: ChangeLog, backup: &Manifest, target: Target, progress: &Progress) -> Result<Self, Error> {
-        // Before the listing, which then has every segment that the head counts on.
+    /// Reads and verifies every segment since `backup`. A corrupt segment is skipped, and `complete_through_ms` stops
+    /// before it.
+    pub async fn scan(
+        log: ChangeLog,
+        backup: &Manifest,
+        target: RestoreTarget,
+        progress: &Progress,
+    ) -> Result<Self, Error> {
+        // Read the head first, so that the listing includes every segment that the head depends on.
         let head = log.head().await?;
-        let names = log.segments_since(backup.began_ms()).await?;
-        let (segments, catalog, last_keys, erasures, later_ms, notes) = Default::default();
+        let names = log.segments_since(backup.started_ms()).await?;
+        let (segments, catalog, last_keys, erasures, last_skipped_ms, notes) = Default::default();
         let complete_through_ms = u64::MAX;
         let mut replay = Self {
             log: log.clone(),
             target,
             segments,
-            first_damaged: None,
+            first_corrupt: None,
             catalog,
             last_keys,
             erasures,
             complete_through_ms,
-            later_ms,
+            last_skipped_ms,
             notes,
         };
-        let (start, mut spans, mut damaged) = (start(backup), Vec::new(), Vec::new());
+        let (start, mut spans, mut corrupt) = (start_checkpoint(backup), Vec::new(), Vec::new());
         progress.step("verifying", &log.directory);
         let log = &log;
         let read = |name: String| async move { (name.clone(), log.read_segment(name).await) };
-        let mut segments = futures::stream::iter(names).map(read).buffered(AT_ONCE);
+        let mut segments = futures::stream::iter(names).map(read).buffered(MAX_CONCURRENT_READS);
         while let Some((name, segment)) = segments.next().await {
             match segment {
                 Ok(segment) => {
                     progress.advance(segment.changes.len() as u64, 0);
-                    spans.push(replay.add(name, segment, backup));
+                    spans.push(replay.index_segment(name, segment, backup));
                 }
-                Err(Error::Damaged { .. }) => damaged.push(name),
-                Err(Error::NoKey(_)) if target == Target::Backup => damaged.push(name),
-                Err(why) => return Err(why),
+                Err(Error::Corrupt { .. }) => corrupt.push(name),
+                Err(Error::MissingKey(_)) if target == RestoreTarget::Backup => corrupt.push(name),
+                Err(error) => return Err(error),
             }
         }
         spans.extend(head.map(|head| Span {
@@ -163,46 +174,46 @@ impl Replay {
             to: head.checkpoint,
             has_catalog: false,
         }));
-        let reached_ms = start.map_or(backup.began_ms(), |start| complete_through(&start, &spans));
-        replay.first_damaged = damaged.first().cloned();
-        if let Some(first) = damaged.first() {
-            replay.notes.push(reason!("change_log_corrupt", count = damaged.len(), file = first).message(format!(
+        let reached_ms = start.map_or(backup.started_ms(), |start| complete_through(&start, &spans));
+        replay.first_corrupt = corrupt.first().cloned();
+        if let Some(first) = corrupt.first() {
+            replay.notes.push(reason!("change_log_corrupt", count = corrupt.len(), file = first).message(format!(
                 "{} of the change log's files cannot be read, starting with {first}; their changes and erasures are missing",
-                damaged.len()
+                corrupt.len()
             )));
-        } else if target != Target::Backup && spans.iter().any(|span| span.to.through_ms > reached_ms) {
+        } else if target != RestoreTarget::Backup && spans.iter().any(|span| span.to.through_ms > reached_ms) {
             replay.notes.push(
                 reason!("change_log_gap")
                     .message("the change log has a gap; the changes after it were restored, but some are missing"),
             );
-        } else if target != Target::Backup && spans.is_empty() {
+        } else if target != RestoreTarget::Backup && spans.is_empty() {
             replay.notes.push(
                 reason!("change_log_missing")
                     .message("the location has no change log for this cluster, so only the backup was restored"),
             );
         }
-        let wanted_ms = match target {
-            _ if replay.later_ms.is_none() => u64::MAX,
-            Target::Until(until_ms) => until_ms,
-            Target::Backup | Target::Latest => 0,
+        let target_ms = match target {
+            _ if replay.last_skipped_ms.is_none() => u64::MAX,
+            RestoreTarget::Until(until_ms) => until_ms,
+            RestoreTarget::Backup | RestoreTarget::Latest => 0,
         };
-        replay.complete_through_ms = replay.complete_through_ms.min(reached_ms).min(wanted_ms).max(backup.began_ms());
+        replay.complete_through_ms = replay.complete_through_ms.min(reached_ms).min(target_ms).max(backup.started_ms());
         Ok(replay)
     }
 
-    fn add(&mut self, name: String, segment: Segment, backup: &Manifest) -> Span {
+    fn index_segment(&mut self, name: String, segment: Segment, backup: &Manifest) -> Span {
         let Segment { from, to, catalog, changes } = segment;
         let span = Span { from, has_catalog: catalog.is_some(), to };
         let revision = span.to.catalog_revision;
         if let Some(copy) = catalog.filter(|_| revision > backup.revision) {
-            if self.last_keys.as_ref().is_none_or(|(known, _)| *known < revision) {
+            if self.last_keys.as_ref().is_none_or(|(current, _)| *current < revision) {
                 self.last_keys = copy.kept.keys.clone().map(|keys| (revision, keys));
             }
             let (earliest_ms, latest_ms) = copy.changed_ms;
             if !self.target.includes(latest_ms) {
-                self.later_ms = self.later_ms.max(Some(latest_ms));
+                self.last_skipped_ms = self.last_skipped_ms.max(Some(latest_ms));
                 self.complete_through_ms = self.complete_through_ms.min(earliest_ms);
-            } else if self.catalog.as_ref().is_none_or(|(known, _)| *known < revision) {
+            } else if self.catalog.as_ref().is_none_or(|(current, _)| *current < revision) {
                 self.catalog = Some((revision, copy.kept));
             }
         }
@@ -210,7 +221,8 @@ impl Replay {
         if backup.feed_positions.as_ref().is_none_or(is_new) {
             changes.iter().for_each(|change| self.erasures.add(change));
             let times = || changes.iter().map(|change| change.at_ms);
-            self.later_ms = self.later_ms.max(times().filter(|at_ms| !self.target.includes(*at_ms)).max());
+            self.last_skipped_ms =
+                self.last_skipped_ms.max(times().filter(|at_ms| !self.target.includes(*at_ms)).max());
             if times().any(|at_ms| self.target.includes(at_ms)) {
                 self.segments.push(name);
             }
@@ -218,29 +230,34 @@ impl Replay {
         span
     }
 
-    /// Fails if a corrupt segment would lose changes that were made after a backup. Without the key, nothing can be checked.
+    /// Fails if a corrupt segment would lose changes made after `backup`. Succeeds without checking if the encryption
+    /// key is missing.
     pub async fn verify(log: ChangeLog, backup: &Manifest, progress: &Progress) -> Result<(), Error> {
-        match Self::damage(log, backup, progress).await {
-            Ok(Some(Damage { file: Some(file), complete_through_ms })) => {
-                Err(Error::ChangeLogDamaged { file, complete_through: dnc_clock::time(complete_through_ms) })
+        match Self::find_corruption(log, backup, progress).await {
+            Ok(Some(LogCorruption { file: Some(file), complete_through_ms })) => {
+                Err(Error::ChangeLogCorrupt { file, complete_through: dnc_clock::format_rfc3339(complete_through_ms) })
             }
-            Ok(_) | Err(Error::NoKey(_)) => Ok(()),
-            Err(why) => Err(why),
+            Ok(_) | Err(Error::MissingKey(_)) => Ok(()),
+            Err(error) => Err(error),
         }
     }
 
-    /// Why a restore from this backup would not reach as far as the head says, if that is so.
-    pub async fn damage(log: ChangeLog, backup: &Manifest, progress: &Progress) -> Result<Option<Damage>, Error> {
+    /// Returns the corruption, if any, that would keep a restore from `backup` from reaching the head's recovery point.
+    pub async fn find_corruption(
+        log: ChangeLog,
+        backup: &Manifest,
+        progress: &Progress,
+    ) -> Result<Option<LogCorruption>, Error> {
         let Some(head) = log.head().await? else { return Ok(None) };
-        let Self { first_damaged: file, complete_through_ms, .. } =
-            Self::scan(log, backup, Target::Latest, progress).await?;
-        Ok((complete_through_ms < head.recovery_point_ms()).then_some(Damage { file, complete_through_ms }))
+        let Self { first_corrupt: file, complete_through_ms, .. } =
+            Self::scan(log, backup, RestoreTarget::Latest, progress).await?;
+        Ok((complete_through_ms < head.recovery_point_ms()).then_some(LogCorruption { file, complete_through_ms }))
     }
 
-    /// The entries to restore, by segment.
+    /// Streams the entries to restore, one batch per segment.
     pub fn records(&self) -> impl Stream<Item = Result<Vec<Record>, Error>> + '_ {
         let segments = futures::stream::iter(self.segments.clone()).map(|name| self.log.read_segment(name));
-        segments.buffered(AT_ONCE).map_ok(|segment| {
+        segments.buffered(MAX_CONCURRENT_READS).map_ok(|segment| {
             let is_wanted =
                 |change: &EntryChange| change.kind != ChangeKind::Erased && self.target.includes(change.at_ms);
             segment.changes.into_iter().filter(is_wanted).map(|change| change.record).collect()

@@ -1,4 +1,4 @@
-//! What only a backup location on a file system needs: permissions, syncs and temporary files.
+//! Permissions, fsync and temporary files for backup locations on a file system.
 
 use std::fs::Permissions;
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
@@ -8,98 +8,97 @@ use std::time::Duration;
 use dnc_data_dir::Owner;
 use opendal::Operator;
 
-use super::Store;
-use crate::{Error, LIMIT};
+use super::BackupStore;
+use crate::{Error, OPERATION_TIMEOUT};
 
-/// Files that are being written are in this folder of the place.
-pub const WRITING: &str = ".writing";
-/// What a folder has that its owner alone can use.
-const PRIVATE: u32 = 0o700;
-/// A file to which nothing was written for so long is not being written: no backup takes longer.
-pub const ABANDONED: Duration = LIMIT;
+/// The subdirectory of the location for files that are still being written.
+pub const TEMP_DIR: &str = ".writing";
+const OWNER_ONLY_MODE: u32 = 0o700;
+/// A temporary file that is unmodified for this long is abandoned, because no backup runs longer.
+pub const MAX_TEMP_FILE_AGE: Duration = OPERATION_TIMEOUT;
 
-impl Store {
-    /// Begins a backup. Of a folder only the router's user can read it: there are phone numbers in it.
-    pub async fn begin(&self, backup: &str) -> Result<(), Error> {
-        let Some(place) = self.folder.clone() else {
+impl BackupStore {
+    /// Creates a backup's directory and deletes abandoned temporary files. Only the router's user can read the
+    /// directory, because it contains phone numbers. Does nothing for a bucket.
+    pub async fn prepare_dir(&self, backup: &str) -> Result<(), Error> {
+        let Some(root) = self.dir.clone() else {
             return Ok(());
         };
-        let (writing, own) = (place.join(WRITING), place.join(backup));
-        let made = tokio::task::spawn_blocking(move || {
-            private(&writing)?;
-            sweep(&writing)?;
-            private(&own)
+        let (temp_dir, backup_dir) = (root.join(TEMP_DIR), root.join(backup));
+        let result = tokio::task::spawn_blocking(move || {
+            create_private_dir(&temp_dir)?;
+            delete_abandoned_files(&temp_dir)?;
+            create_private_dir(&backup_dir)
         });
-        let made = made.await.unwrap_or_else(|_| Err(std::io::Error::other("the task was aborted")));
-        made.map_err(|why| Error::Store {
-            doing: "create the directory for",
+        let result = result.await.unwrap_or_else(|_| Err(std::io::Error::other("the task was aborted")));
+        result.map_err(|error| Error::Store {
+            action: "create the directory for",
             file: backup.into(),
-            why: why.to_string(),
+            reason: error.to_string(),
         })
     }
 
-    /// Makes sure that the names of a backup's files survive a power cut: of a folder they are in its directory.
-    pub async fn settle(&self, backup: &str) -> Result<(), Error> {
-        let Some(folder) = self.folder.clone() else {
+    /// Fsyncs a backup's directory and the root, so that their entries survive a power loss. Does nothing for a bucket.
+    pub async fn sync_dir(&self, backup: &str) -> Result<(), Error> {
+        let Some(dir) = self.dir.clone() else {
             return Ok(());
         };
-        let inner = folder.join(backup);
-        let synced = tokio::task::spawn_blocking(move || {
-            [inner, folder].into_iter().try_for_each(|folder| std::fs::File::open(folder)?.sync_all())
+        let backup_dir = dir.join(backup);
+        let result = tokio::task::spawn_blocking(move || {
+            [backup_dir, dir].into_iter().try_for_each(|dir| std::fs::File::open(dir)?.sync_all())
         });
-        let synced = synced.await.unwrap_or_else(|_| Err(std::io::Error::other("the task was aborted")));
-        synced.map_err(|why| Error::Store { doing: "sync", file: backup.into(), why: why.to_string() })
+        let result = result.await.unwrap_or_else(|_| Err(std::io::Error::other("the task was aborted")));
+        result.map_err(|error| Error::Store { action: "sync", file: backup.into(), reason: error.to_string() })
     }
 }
 
-/// Makes a folder that nobody else can read, or makes one that is there so.
-fn private(folder: &Path) -> std::io::Result<()> {
-    match std::fs::DirBuilder::new().mode(PRIVATE).create(folder) {
-        Err(why) if why.kind() == std::io::ErrorKind::AlreadyExists => {
-            std::fs::set_permissions(folder, Permissions::from_mode(PRIVATE))
+/// Creates a directory that only its owner can access, or restricts an existing one.
+fn create_private_dir(dir: &Path) -> std::io::Result<()> {
+    match std::fs::DirBuilder::new().mode(OWNER_ONLY_MODE).create(dir) {
+        Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => {
+            std::fs::set_permissions(dir, Permissions::from_mode(OWNER_ONLY_MODE))
         }
-        made => made,
+        result => result,
     }
 }
 
-/// Deletes what routers have left that were killed while they wrote.
-fn sweep(writing: &Path) -> std::io::Result<()> {
-    for file in std::fs::read_dir(writing)? {
+/// Deletes temporary files left by routers that were killed while writing.
+fn delete_abandoned_files(temp_dir: &Path) -> std::io::Result<()> {
+    for file in std::fs::read_dir(temp_dir)? {
         let file = file?;
-        let written = file.metadata().and_then(|found| found.modified());
-        let swept = written.and_then(|written| match written.elapsed() {
-            Ok(age) if age > ABANDONED => std::fs::remove_file(file.path()),
+        let modified = file.metadata().and_then(|metadata| metadata.modified());
+        let result = modified.and_then(|modified| match modified.elapsed() {
+            Ok(age) if age > MAX_TEMP_FILE_AGE => std::fs::remove_file(file.path()),
             _ => Ok(()),
         });
-        // Another router may be done with it in this moment.
-        if let Err(why) = swept
-            && why.kind() != std::io::ErrorKind::NotFound
+        // Another router may have just renamed or deleted the file.
+        if let Err(error) = result
+            && error.kind() != std::io::ErrorKind::NotFound
         {
-            return Err(why);
+            return Err(error);
         }
     }
     Ok(())
 }
 
-/// Why a folder is no place for backups, if a voter or a node has its data there: one that gives its data up would take them along.
-pub async fn data_folder(path: PathBuf) -> Option<String> {
-    let look = move || (dnc_data_dir::find(&path, |_| Vec::new()), dnc_data_dir::has_store(&path));
-    let (found, has_store) = tokio::task::spawn_blocking(look).await.ok()?;
-    match found.map(|found| found.first().map(|found| found.owner)) {
+/// Returns an error message if `path` is the data directory of a meta voter or a node. If that process discarded its
+/// data, the backups would be lost too.
+pub async fn data_dir_conflict(path: PathBuf) -> Option<String> {
+    let inspect = move || (dnc_data_dir::find(&path, |_| Vec::new()), dnc_data_dir::has_store(&path));
+    let (ownership, has_store) = tokio::task::spawn_blocking(inspect).await.ok()?;
+    match ownership.map(|ownership| ownership.first().map(|ownership| ownership.owner)) {
         Ok(None | Some(Owner::Backups)) => has_store.then(|| {
             "this is the data directory of a meta voter or a node; use a separate directory for backups".into()
         }),
-        Ok(Some(theirs)) => {
-            Some(format!("this is the data directory of {theirs}; use a separate directory for backups"))
-        }
-        Err(newer) => Some(newer.to_string()),
+        Ok(Some(owner)) => Some(format!("this is the data directory of {owner}; use a separate directory for backups")),
+        Err(error) => Some(error.to_string()),
     }
 }
 
-pub fn folder(path: &Path, to_write: bool) -> opendal::Result<Operator> {
+pub fn fs_operator(path: &Path, writable: bool) -> opendal::Result<Operator> {
     let mut builder = opendal::services::Fs::default().root(&path.to_string_lossy());
-    if to_write {
-        builder = builder.atomic_write_dir(&path.join(WRITING).to_string_lossy());
+    if writable {
+        builder = builder.atomic_write_dir(&path.join(TEMP_DIR).to_string_lossy());
     }
     Operator::new(builder)
 }

@@ -1,93 +1,107 @@
-//! Writes a file of a backup location, encrypted and hashed on its way.
+//! Writes a file to a backup location, encrypting and hashing it as it streams.
 
 use dnc_core::hex;
-use dnc_keyring::seal::Sealer;
+use dnc_keyring::seal::Encryptor;
 use opendal::Writer;
 use opendal::options::WriteOptions;
 use sha2::{Digest, Sha256};
 use tokio::time::timeout;
 
-use super::{IDLE, PIECE, Store, failed, too_slow};
-use crate::change_log::HEAD;
+use super::{BackupStore, CHUNK_BYTES, IO_TIMEOUT, store_error, timeout_error};
+use crate::change_log::HEAD_FILE;
 use crate::{Error, Progress, manifest};
 
-/// Bytes of one part of a file in a bucket, which has 10,000 of them at most.
-pub const PART: usize = 32 << 20;
+/// The part size of multipart uploads. S3 allows at most 10,000 parts per file.
+pub const UPLOAD_PART_BYTES: usize = 32 << 20;
 
 /// A file being written.
-pub struct Sink {
+pub struct FileSink {
     writer: Writer,
-    sealer: Option<Sealer>,
+    encryptor: Option<Encryptor>,
     path: String,
     buffer: Vec<u8>,
     hash: Sha256,
     bytes: u64,
 }
 
-impl Store {
-    /// Begins a file of a backup.
-    pub async fn create(&self, backup: &str, file: &str) -> Result<Sink, Error> {
+impl BackupStore {
+    /// Opens a new file for writing. It is not visible until [`FileSink::finish`].
+    pub async fn create(&self, backup: &str, file: &str) -> Result<FileSink, Error> {
         let path = format!("{backup}/{file}");
-        let options = WriteOptions { chunk: Some(PART), ..WriteOptions::default() };
-        let writer = self.operator.writer_options(&path, options).await.map_err(|why| failed("write", &path, &why))?;
+        let options = WriteOptions { chunk: Some(UPLOAD_PART_BYTES), ..WriteOptions::default() };
+        let writer =
+            self.operator.writer_options(&path, options).await.map_err(|error| store_error("write", &path, &error))?;
         // The manifest must be readable with or without keys, so that a backup can be found.
-        let sealer = if [manifest::MANIFEST, HEAD].contains(&file) { None } else { Sealer::begin(&self.keys, &path) };
-        let (sealer, buffer) = sealer.map_or_else(Default::default, |(sealer, head)| (Some(sealer), head));
-        let mut sink = Sink { writer, sealer, path, buffer: Vec::with_capacity(PIECE), hash: Sha256::new(), bytes: 0 };
+        let encryptor = if [manifest::MANIFEST_FILE, HEAD_FILE].contains(&file) {
+            None
+        } else {
+            Encryptor::start(&self.keys, &path)
+        };
+        let (encryptor, buffer) =
+            encryptor.map_or_else(Default::default, |(encryptor, header)| (Some(encryptor), header));
+        let mut sink = FileSink {
+            writer,
+            encryptor,
+            path,
+            buffer: Vec::with_capacity(CHUNK_BYTES),
+            hash: Sha256::new(),
+            bytes: 0,
+        };
         if !buffer.is_empty() {
-            sink.store(buffer).await?;
+            sink.write_raw(buffer).await?;
         }
         Ok(sink)
     }
 }
 
-impl Sink {
-    /// Adds these bytes.
+impl FileSink {
+    /// Appends `bytes` to the file, with buffering.
     pub async fn write(&mut self, bytes: &[u8], progress: &Progress) -> Result<(), Error> {
         self.buffer.extend_from_slice(bytes);
-        if self.buffer.len() >= PIECE { self.flush(progress).await } else { Ok(()) }
+        if self.buffer.len() >= CHUNK_BYTES { self.flush(progress).await } else { Ok(()) }
     }
 
-    /// Ends the file: from here on it is there, whole. How long it is, and its SHA-256.
+    /// Commits the file atomically. Returns its stored size and hexadecimal SHA-256.
     pub async fn finish(mut self, progress: &Progress) -> Result<(u64, String), Error> {
         self.flush(progress).await?;
-        if let Some(sealer) = self.sealer.take() {
-            self.store(sealer.finish()).await?;
+        if let Some(encryptor) = self.encryptor.take() {
+            self.write_raw(encryptor.finish()).await?;
         }
-        let closed = within(&self.path, self.writer.close()).await;
-        self.or_nothing(closed).await?;
+        let closed = with_timeout(&self.path, self.writer.close()).await;
+        self.abort_on_error(closed).await?;
         Ok((self.bytes, hex(&self.hash.finalize())))
     }
 
-    /// Deletes what there is of a file that cannot be written: on a full disk it would keep the room that the next try needs.
-    pub async fn or_nothing<T>(&mut self, done: Result<T, Error>) -> Result<T, Error> {
-        if done.is_err()
-            && let Err(error) = within(&self.path, self.writer.abort()).await
+    /// Returns `result`, and deletes the partial file if it is an error. On a full disk, the file would use space that
+    /// the retry needs.
+    pub async fn abort_on_error<T>(&mut self, result: Result<T, Error>) -> Result<T, Error> {
+        if result.is_err()
+            && let Err(error) = with_timeout(&self.path, self.writer.abort()).await
         {
             tracing::debug!(%error, "failed to remove a partial backup file");
         }
-        done
+        result
     }
 
     async fn flush(&mut self, progress: &Progress) -> Result<(), Error> {
-        let piece = std::mem::replace(&mut self.buffer, Vec::with_capacity(PIECE));
-        progress.advance(0, piece.len() as u64);
-        let piece = match &mut self.sealer {
-            Some(sealer) => sealer.seal(&piece),
-            None => piece,
+        let chunk = std::mem::replace(&mut self.buffer, Vec::with_capacity(CHUNK_BYTES));
+        progress.advance(0, chunk.len() as u64);
+        let chunk = match &mut self.encryptor {
+            Some(encryptor) => encryptor.encrypt(&chunk),
+            None => chunk,
         };
-        self.store(piece).await
+        self.write_raw(chunk).await
     }
 
-    async fn store(&mut self, piece: Vec<u8>) -> Result<(), Error> {
-        self.hash.update(&piece);
-        self.bytes += piece.len() as u64;
-        let written = within(&self.path, self.writer.write(piece)).await;
-        self.or_nothing(written).await
+    async fn write_raw(&mut self, chunk: Vec<u8>) -> Result<(), Error> {
+        self.hash.update(&chunk);
+        self.bytes += chunk.len() as u64;
+        let written = with_timeout(&self.path, self.writer.write(chunk)).await;
+        self.abort_on_error(written).await
     }
 }
 
-async fn within<T>(path: &str, work: impl Future<Output = opendal::Result<T>>) -> Result<T, Error> {
-    let done = timeout(IDLE, work).await.map_err(|_| too_slow(path))?;
-    done.map_err(|why| failed("write", path, &why))
+async fn with_timeout<T>(path: &str, work: impl Future<Output = opendal::Result<T>>) -> Result<T, Error> {
+    let result = timeout(IO_TIMEOUT, work).await.map_err(|_| timeout_error(path))?;
+    result.map_err(|error| store_error("write", path, &error))
 }

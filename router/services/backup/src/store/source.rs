@@ -1,8 +1,8 @@
-//! Reads a file of a backup location, verified and decrypted on its way.
+//! Reads a file from a backup location, verifying and decrypting it as it streams.
 
 use dnc_core::hex;
 use dnc_keyring::Keyring;
-use dnc_keyring::seal::{self, Opener};
+use dnc_keyring::seal::{self, Decryptor};
 use futures::StreamExt;
 use opendal::options::ReaderOptions;
 use opendal::{Buffer, BufferStream, ErrorKind};
@@ -10,153 +10,162 @@ use prost::bytes::Bytes;
 use sha2::{Digest, Sha256};
 use tokio::time::timeout;
 
-use super::{IDLE, PIECE, Store, failed, too_slow};
+use super::{BackupStore, CHUNK_BYTES, IO_TIMEOUT, store_error, timeout_error};
 use crate::Error;
-use crate::manifest::{File, Manifest};
+use crate::manifest::{BackupFile, Manifest};
 
-/// A file being read. One of a backup is compared with the manifest when it ends.
-pub struct Source {
+/// A file being read. If a manifest lists the file, its hash is verified at the end.
+pub struct FileSource {
     stream: BufferStream,
-    waiting: Buffer,
+    buffered: Buffer,
     name: String,
     /// The SHA-256 that the manifest lists.
-    expected: Option<String>,
+    expected_hash: Option<String>,
     hash: Sha256,
-    /// If what it holds is sealed, and is wanted.
-    opener: Option<Opener>,
-    /// The keys and the path, until the first bytes show whether it is sealed.
-    undecided: Option<(Keyring, String)>,
-    has_ended: bool,
+    /// Set if the file is encrypted and the reader wants plaintext.
+    decryptor: Option<Decryptor>,
+    /// The keys and the path, kept until the first bytes show whether the file is encrypted.
+    pending_detection: Option<(Keyring, String)>,
+    is_eof: bool,
 }
 
-impl Store {
-    /// Reads what a file of a backup holds.
-    pub async fn read(&self, backup: &Manifest, file: &File) -> Result<Source, Error> {
+impl BackupStore {
+    /// Opens a backup file, and decrypts it if the backup is encrypted.
+    pub async fn read(&self, backup: &Manifest, file: &BackupFile) -> Result<FileSource, Error> {
         self.check_key(backup)?;
-        let source = self.stored(&backup.name, file).await?;
+        let source = self.read_raw(&backup.name, file).await?;
         let path = || format!("{}/{}", backup.name, file.name);
-        let opener = (!backup.encrypted_with.is_empty()).then(|| Opener::new(self.keys.clone(), path()));
-        Ok(Source { opener, ..source })
+        let decryptor = (!backup.encrypted_with.is_empty()).then(|| Decryptor::new(self.keys.clone(), path()));
+        Ok(FileSource { decryptor, ..source })
     }
 
-    /// Reads a file of a backup as it is stored.
-    pub async fn stored(&self, backup: &str, file: &File) -> Result<Source, Error> {
-        let (source, size) = self.source(backup, &file.name).await?;
+    /// Opens a backup file without decrypting it.
+    pub async fn read_raw(&self, backup: &str, file: &BackupFile) -> Result<FileSource, Error> {
+        let (source, size) = self.open_source(backup, &file.name).await?;
         if size != file.bytes {
-            let why = format!("it has {size} bytes, but the manifest lists {}", file.bytes);
-            return Err(Error::damaged(&file.name, why));
+            let reason = format!("it has {size} bytes, but the manifest lists {}", file.bytes);
+            return Err(Error::corrupt(&file.name, reason));
         }
-        Ok(Source { expected: Some(file.sha256.clone()), ..source })
+        Ok(FileSource { expected_hash: Some(file.sha256.clone()), ..source })
     }
 
     /// Reads a file that no manifest lists, and decrypts it if it is encrypted. The caller verifies its content.
-    pub async fn read_unlisted(&self, directory: &str, file: &str) -> Result<Source, Error> {
-        let undecided = Some((self.keys.clone(), format!("{directory}/{file}")));
-        Ok(Source { undecided, ..self.source(directory, file).await?.0 })
+    pub async fn read_unlisted(&self, directory: &str, file: &str) -> Result<FileSource, Error> {
+        let pending_detection = Some((self.keys.clone(), format!("{directory}/{file}")));
+        Ok(FileSource { pending_detection, ..self.open_source(directory, file).await?.0 })
     }
 
-    async fn source(&self, directory: &str, file: &str) -> Result<(Source, u64), Error> {
+    async fn open_source(&self, directory: &str, file: &str) -> Result<(FileSource, u64), Error> {
         let path = format!("{directory}/{file}");
-        let options = ReaderOptions { chunk: Some(4 * PIECE), ..ReaderOptions::default() };
-        let opened = self.operator.reader_options(&path, options).await.map_err(|why| unreadable(file, &why))?;
-        let size = self.operator.stat(&path).await.map_err(|why| unreadable(file, &why))?.content_length();
-        let stream = opened.into_stream(0..size).await.map_err(|why| unreadable(file, &why))?;
-        let (waiting, name, hash) = (Buffer::new(), file.to_owned(), Sha256::new());
+        let options = ReaderOptions { chunk: Some(4 * CHUNK_BYTES), ..ReaderOptions::default() };
+        let reader = self.operator.reader_options(&path, options).await.map_err(|error| read_error(file, &error))?;
+        let size = self.operator.stat(&path).await.map_err(|error| read_error(file, &error))?.content_length();
+        let stream = reader.into_stream(0..size).await.map_err(|error| read_error(file, &error))?;
+        let (buffered, name, hash) = (Buffer::new(), file.to_owned(), Sha256::new());
         Ok((
-            Source { stream, waiting, name, expected: None, hash, opener: None, undecided: None, has_ended: false },
+            FileSource {
+                stream,
+                buffered,
+                name,
+                expected_hash: None,
+                hash,
+                decryptor: None,
+                pending_detection: None,
+                is_eof: false,
+            },
             size,
         ))
     }
 }
 
-impl Source {
+impl FileSource {
     /// The file's name.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// The next bytes. At the end, an error unless they were those that were written.
-    pub async fn next(&mut self) -> Result<Option<Bytes>, Error> {
-        while !self.has_ended {
-            let mut stored = self.next_stored().await?;
-            if let Some((keys, path)) = self.undecided.take() {
-                stored = self.detect_sealing(stored, keys, path).await?;
+    /// Returns the next chunk, or `None` at the end. A checksum mismatch is reported only at the end.
+    pub async fn next_chunk(&mut self) -> Result<Option<Bytes>, Error> {
+        while !self.is_eof {
+            let mut raw = self.next_raw().await?;
+            if let Some((keys, path)) = self.pending_detection.take() {
+                raw = self.detect_encryption(raw, keys, path).await?;
             }
-            self.has_ended = stored.is_none();
-            let opened = match (&mut self.opener, stored) {
-                (None, stored) => return Ok(stored),
-                (Some(opener), Some(stored)) => opener.open(&stored),
-                (opener, None) => opener.take().map_or(Ok(Vec::new()), Opener::finish),
+            self.is_eof = raw.is_none();
+            let plaintext = match (&mut self.decryptor, raw) {
+                (None, raw) => return Ok(raw),
+                (Some(decryptor), Some(raw)) => decryptor.decrypt(&raw),
+                (decryptor, None) => decryptor.take().map_or(Ok(Vec::new()), Decryptor::finish),
             };
-            let why = "it cannot be decrypted with the key that it was encrypted with";
-            let opened = opened.map_err(|_| Error::damaged(&self.name, why))?;
-            if !opened.is_empty() {
-                return Ok(Some(opened.into()));
+            let reason = "it cannot be decrypted with the key that it was encrypted with";
+            let plaintext = plaintext.map_err(|_| Error::corrupt(&self.name, reason))?;
+            if !plaintext.is_empty() {
+                return Ok(Some(plaintext.into()));
             }
         }
         Ok(None)
     }
 
-    /// The whole content, which must not exceed `limit` bytes.
-    pub async fn all(mut self, limit: usize) -> Result<Vec<u8>, Error> {
-        let mut all = Vec::new();
-        while let Some(piece) = self.next().await? {
-            all.extend_from_slice(&piece);
-            if all.len() > limit {
-                return Err(Error::damaged(&self.name, "it exceeds the maximum size of such a file"));
+    /// Reads the whole file, and fails if it exceeds `limit` bytes.
+    pub async fn read_to_end(mut self, limit: usize) -> Result<Vec<u8>, Error> {
+        let mut content = Vec::new();
+        while let Some(chunk) = self.next_chunk().await? {
+            content.extend_from_slice(&chunk);
+            if content.len() > limit {
+                return Err(Error::corrupt(&self.name, "it exceeds the maximum size of such a file"));
             }
         }
-        Ok(all)
+        Ok(content)
     }
 
     /// Reads enough to see whether the file is encrypted, and returns all that was read.
-    async fn detect_sealing(
+    async fn detect_encryption(
         &mut self,
         first: Option<Bytes>,
         keys: Keyring,
         path: String,
     ) -> Result<Option<Bytes>, Error> {
-        let Some(mut start) = first else { return Ok(None) };
-        while start.len() < seal::NAMED
-            && let Some(more) = self.next_stored().await?
+        let Some(mut prefix) = first else { return Ok(None) };
+        while prefix.len() < seal::KEY_NAME_END
+            && let Some(more) = self.next_raw().await?
         {
-            start = [start, more].concat().into();
+            prefix = [prefix, more].concat().into();
         }
-        if let Some(key) = seal::key_name(&start) {
+        if let Some(key) = seal::key_name(&prefix) {
             if !keys.has(&key) {
-                return Err(Error::NoKey(key));
+                return Err(Error::MissingKey(key));
             }
-            self.opener = Some(Opener::new(keys, path));
+            self.decryptor = Some(Decryptor::new(keys, path));
         }
-        Ok(Some(start))
+        Ok(Some(prefix))
     }
 
-    async fn next_stored(&mut self) -> Result<Option<Bytes>, Error> {
+    async fn next_raw(&mut self) -> Result<Option<Bytes>, Error> {
         loop {
-            if let Some(piece) = Iterator::next(&mut self.waiting) {
-                if self.expected.is_some() {
-                    self.hash.update(&piece);
+            if let Some(chunk) = Iterator::next(&mut self.buffered) {
+                if self.expected_hash.is_some() {
+                    self.hash.update(&chunk);
                 }
-                return Ok(Some(piece));
+                return Ok(Some(chunk));
             }
-            let next = timeout(IDLE, self.stream.next()).await;
-            match next.map_err(|_| too_slow(&self.name))? {
-                Some(Ok(pieces)) => self.waiting = pieces,
-                Some(Err(why)) => return Err(unreadable(&self.name, &why)),
+            let next = timeout(IO_TIMEOUT, self.stream.next()).await;
+            match next.map_err(|_| timeout_error(&self.name))? {
+                Some(Ok(chunks)) => self.buffered = chunks,
+                Some(Err(error)) => return Err(read_error(&self.name, &error)),
                 None => break,
             }
         }
-        if self.expected.take().is_some_and(|expected| expected != hex(&self.hash.clone().finalize())) {
-            return Err(Error::damaged(&self.name, "its SHA-256 does not match the manifest"));
+        if self.expected_hash.take().is_some_and(|expected_hash| expected_hash != hex(&self.hash.clone().finalize())) {
+            return Err(Error::corrupt(&self.name, "its SHA-256 does not match the manifest"));
         }
         Ok(None)
     }
 }
 
-/// A file that the manifest names is part of the backup: without it there is none.
-fn unreadable(file: &str, why: &opendal::Error) -> Error {
-    match why.kind() {
-        ErrorKind::NotFound => Error::damaged(file, "it is missing"),
-        _ => failed("read", file, why),
+/// A missing file counts as corruption, because a backup needs every file in its manifest.
+fn read_error(file: &str, error: &opendal::Error) -> Error {
+    match error.kind() {
+        ErrorKind::NotFound => Error::corrupt(file, "it is missing"),
+        _ => store_error("read", file, error),
     }
 }

@@ -1,4 +1,4 @@
-//! Places of backups: a folder, and a bucket stood in for by a server.
+//! Tests of the backup store, on a directory and on a mock S3 server.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,22 +10,21 @@ use axum::response::{IntoResponse, Response};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
-use super::super::manifest::{File, Holds};
-use super::directory::{ABANDONED, WRITING};
-use super::sink::PART;
+use super::super::manifest::{BackupFile, BackupFileKind};
+use super::directory::{MAX_TEMP_FILE_AGE, TEMP_DIR};
+use super::sink::UPLOAD_PART_BYTES;
 use super::*;
 
 const BACKUP: &str = "20261121T155000Z-0123abcd";
-/// More than the parts of a file that are written apart.
-const LONG: usize = PART + 5 * PIECE / 2;
+/// Larger than one part of a multipart upload.
+const LARGE_FILE_BYTES: usize = UPLOAD_PART_BYTES + 5 * CHUNK_BYTES / 2;
 
 type Objects = Arc<Mutex<BTreeMap<String, Vec<u8>>>>;
 
-/// A server that speaks as much of S3 as a place of backups needs: objects written whole or in parts, read by
-/// ranges, and listed.
-async fn bucket_server() -> (String, Objects) {
+/// Starts a minimal S3 server with single and multipart uploads, range reads and listings. Returns its URL and objects.
+async fn start_mock_s3() -> (String, Objects) {
     let objects = Objects::default();
-    let app = axum::Router::new().fallback(answer).with_state(objects.clone());
+    let app = axum::Router::new().fallback(handle_s3_request).with_state(objects.clone());
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let url = format!("http://{}", listener.local_addr().expect("bound"));
     let app = app.layer(axum::extract::DefaultBodyLimit::disable());
@@ -42,16 +41,16 @@ async fn axum_serve(listener: tokio::net::TcpListener, app: axum::Router) {
     }
 }
 
-async fn answer(
+async fn handle_s3_request(
     State(objects): State<Objects>,
-    Query(asked): Query<BTreeMap<String, String>>,
+    Query(query): Query<BTreeMap<String, String>>,
     request: Request<Body>,
 ) -> Response {
     let (head, body) = request.into_parts();
     let body = axum::body::to_bytes(body, 1 << 30).await.expect("a body").to_vec();
     let key = head.uri.path().trim_start_matches("/backups/").to_owned();
     let part = |number: &str| format!("parts of {key}: {number:0>5}");
-    match (&head.method, asked.get("partNumber"), asked.contains_key("uploads"), asked.contains_key("uploadId")) {
+    match (&head.method, query.get("partNumber"), query.contains_key("uploads"), query.contains_key("uploadId")) {
         (&Method::POST, None, true, _) => {
             "<InitiateMultipartUploadResult><UploadId>u</UploadId></InitiateMultipartUploadResult>".into_response()
         }
@@ -71,25 +70,25 @@ async fn answer(
             objects.lock().insert(key, body);
             [(header::ETAG, "\"e\"")].into_response()
         }
-        _ if asked.contains_key("list-type") => list(&objects, &asked["prefix"]).into_response(),
+        _ if query.contains_key("list-type") => list(&objects, &query["prefix"]).into_response(),
         (method, ..) => read(&objects, &key, method, head.headers.get(header::RANGE)),
     }
 }
 
 fn list(objects: &Objects, prefix: &str) -> String {
     let objects = objects.lock();
-    let below = objects.keys().filter_map(|key| key.strip_prefix(prefix));
-    let mut folders: Vec<&str> = below.clone().filter_map(|key| Some(key.split_once('/')?.0)).collect();
-    folders.dedup();
-    let folders = folders.iter().map(|f| format!("<CommonPrefixes><Prefix>{prefix}{f}/</Prefix></CommonPrefixes>"));
-    let files = below.filter(|key| !key.contains('/')).map(|key| {
+    let relative_keys = objects.keys().filter_map(|key| key.strip_prefix(prefix));
+    let mut dirs: Vec<&str> = relative_keys.clone().filter_map(|key| Some(key.split_once('/')?.0)).collect();
+    dirs.dedup();
+    let dirs = dirs.iter().map(|f| format!("<CommonPrefixes><Prefix>{prefix}{f}/</Prefix></CommonPrefixes>"));
+    let files = relative_keys.filter(|key| !key.contains('/')).map(|key| {
         format!(
             "<Contents><Key>{prefix}{key}</Key><LastModified>2026-11-09T08:00:00.000Z</LastModified>\
              <ETag>e</ETag><Size>1</Size></Contents>"
         )
     });
-    let found: String = folders.chain(files).collect();
-    format!("<ListBucketResult><KeyCount>1</KeyCount><IsTruncated>false</IsTruncated>{found}</ListBucketResult>")
+    let entries: String = dirs.chain(files).collect();
+    format!("<ListBucketResult><KeyCount>1</KeyCount><IsTruncated>false</IsTruncated>{entries}</ListBucketResult>")
 }
 
 fn read(objects: &Objects, key: &str, method: &Method, range: Option<&header::HeaderValue>) -> Response {
@@ -117,145 +116,158 @@ fn progress() -> Progress {
     Progress::new(mpsc::channel(1).0)
 }
 
-async fn write(store: &Store, name: &str, content: &[u8]) -> File {
-    let mut sink = store.create(BACKUP, name).await.expect("begun");
-    for piece in content.chunks(300_000) {
-        sink.write(piece, &progress()).await.expect("written");
+async fn write(store: &BackupStore, name: &str, content: &[u8]) -> BackupFile {
+    let mut sink = store.create(BACKUP, name).await.expect("create should succeed");
+    for chunk in content.chunks(300_000) {
+        sink.write(chunk, &progress()).await.expect("written");
     }
-    let (bytes, sha256) = sink.finish(&progress()).await.expect("whole");
-    File { name: name.into(), holds: Holds::Catalog, bytes, sha256, entries: 1, numbers: 0 }
+    let (bytes, sha256) = sink.finish(&progress()).await.expect("the file should be complete");
+    BackupFile { name: name.into(), holds: BackupFileKind::Catalog, bytes, sha256, entries: 1, numbers: 0 }
 }
 
-async fn read_all(store: &Store, file: &File) -> Result<Vec<u8>, Error> {
-    let mut source = store.stored(BACKUP, file).await?;
+async fn read_all(store: &BackupStore, file: &BackupFile) -> Result<Vec<u8>, Error> {
+    let mut source = store.read_raw(BACKUP, file).await?;
     let mut all = Vec::new();
-    while let Some(piece) = source.next().await? {
-        all.extend_from_slice(&piece);
+    while let Some(chunk) = source.next_chunk().await? {
+        all.extend_from_slice(&chunk);
     }
     Ok(all)
 }
 
-/// What a place must do, wherever it is.
-async fn keeps_what_it_is_given(to_write: &Store, to_read: &Store) -> File {
-    assert_eq!(to_read.names().await.expect("listed"), Vec::<String>::new());
-    assert!(!to_read.has(BACKUP).await.expect("looked"));
-    let long: Vec<u8> = (0..LONG).map(|at| u8::try_from(at * 7 % 251).expect("below 256")).collect();
-    let file = write(to_write, "registry-federal-1.blocks", &long).await;
-    let empty = write(to_write, "removed.jsonl", b"").await;
-    assert!(read_all(to_read, &file).await.expect("whole") == long);
-    assert_eq!(read_all(to_read, &empty).await.expect("whole"), b"");
-    assert_eq!(to_read.plain(BACKUP, manifest::MANIFEST).await.expect("looked"), None);
-    write(to_write, manifest::MANIFEST, b"{}").await;
-    assert_eq!(to_read.plain(BACKUP, manifest::MANIFEST).await.expect("looked").as_deref(), Some(&b"{}"[..]));
-    assert_eq!(to_read.names().await.expect("listed"), [BACKUP]);
-    assert!(to_read.has(BACKUP).await.expect("looked"));
-    for other in [
-        File { sha256: "00".repeat(32), ..file.clone() },
-        File { bytes: file.bytes - 1, ..file.clone() },
-        File { name: "counts.jsonl".into(), ..file.clone() },
+/// Checks the behavior that all backends share. Returns the manifest entry of the large file that it wrote.
+async fn assert_round_trip(writer: &BackupStore, reader: &BackupStore) -> BackupFile {
+    assert_eq!(reader.backup_names().await.expect("listed"), Vec::<String>::new());
+    assert!(!reader.has_backup(BACKUP).await.expect("lookup should succeed"));
+    let content: Vec<u8> = (0..LARGE_FILE_BYTES).map(|i| u8::try_from(i * 7 % 251).expect("below 256")).collect();
+    let file = write(writer, "registry-federal-1.blocks", &content).await;
+    let empty = write(writer, "removed.jsonl", b"").await;
+    assert!(read_all(reader, &file).await.expect("the file should be complete") == content);
+    assert_eq!(read_all(reader, &empty).await.expect("the file should be complete"), b"");
+    assert_eq!(reader.read_plaintext(BACKUP, manifest::MANIFEST_FILE).await.expect("lookup should succeed"), None);
+    write(writer, manifest::MANIFEST_FILE, b"{}").await;
+    assert_eq!(
+        reader.read_plaintext(BACKUP, manifest::MANIFEST_FILE).await.expect("lookup should succeed").as_deref(),
+        Some(&b"{}"[..])
+    );
+    assert_eq!(reader.backup_names().await.expect("listed"), [BACKUP]);
+    assert!(reader.has_backup(BACKUP).await.expect("lookup should succeed"));
+    for mismatched in [
+        BackupFile { sha256: "00".repeat(32), ..file.clone() },
+        BackupFile { bytes: file.bytes - 1, ..file.clone() },
+        BackupFile { name: "counts.jsonl".into(), ..file.clone() },
     ] {
-        let refused = read_all(to_read, &other).await;
-        assert!(matches!(&refused, Err(Error::Damaged { file, .. }) if *file == other.name), "{refused:?}");
+        let result = read_all(reader, &mismatched).await;
+        assert!(matches!(&result, Err(Error::Corrupt { file, .. }) if *file == mismatched.name), "{result:?}");
     }
     file
 }
 
 #[tokio::test]
-async fn a_folder_keeps_what_it_is_given_and_a_flipped_bit_is_noticed() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let url = format!("file://{}", folder.path().display());
+async fn directory_round_trips_and_detects_bit_flip() {
+    let dir = tempfile::tempdir().expect("temp dir");
+    let url = format!("file://{}", dir.path().display());
     let options = SyncOptions::default();
-    let stores = (Store::open_to_write(&url, &options).await, Store::open(&url, &options).await);
-    let (to_write, to_read) = (stores.0.expect("opens"), stores.1.expect("opens"));
-    let file = keeps_what_it_is_given(&to_write, &to_read).await;
-    let path = folder.path().join(BACKUP).join(&file.name);
-    let mut bytes = std::fs::read(&path).expect("there");
-    bytes[LONG / 2] ^= 1;
+    let stores = (BackupStore::open_writable(&url, &options).await, BackupStore::open(&url, &options).await);
+    let (writer, reader) = (stores.0.expect("open the store"), stores.1.expect("open the store"));
+    let file = assert_round_trip(&writer, &reader).await;
+    let path = dir.path().join(BACKUP).join(&file.name);
+    let mut bytes = std::fs::read(&path).expect("the file should exist");
+    bytes[LARGE_FILE_BYTES / 2] ^= 1;
     std::fs::write(&path, bytes).expect("written");
-    assert!(matches!(read_all(&to_read, &file).await, Err(Error::Damaged { .. })));
+    assert!(matches!(read_all(&reader, &file).await, Err(Error::Corrupt { .. })));
 }
 
 #[tokio::test]
-async fn what_a_killed_router_has_left_is_deleted_when_the_next_backup_begins() {
-    let folder = tempfile::tempdir().expect("folder");
-    let place = format!("file://{}", folder.path().display());
-    let store = Store::open_to_write(&place, &SyncOptions::default()).await.expect("opened");
-    store.begin(BACKUP).await.expect("begun");
-    let left = ["old", "new"].map(|name| folder.path().join(WRITING).join(name));
-    left.iter().for_each(|path| std::fs::write(path, "half").expect("written"));
-    let long_ago = std::time::SystemTime::now() - 2 * ABANDONED;
-    std::fs::File::options().write(true).open(&left[0]).and_then(|file| file.set_modified(long_ago)).expect("aged");
-    store.begin(BACKUP).await.expect("begun again");
-    assert_eq!(left.map(|path| path.exists()), [false, true], "the other may be being written");
+async fn next_backup_deletes_abandoned_temp_files() {
+    let dir = tempfile::tempdir().expect("temp dir");
+    let url = format!("file://{}", dir.path().display());
+    let store = BackupStore::open_writable(&url, &SyncOptions::default()).await.expect("opened");
+    store.prepare_dir(BACKUP).await.expect("create should succeed");
+    let temp_files = ["old", "new"].map(|name| dir.path().join(TEMP_DIR).join(name));
+    temp_files.iter().for_each(|path| std::fs::write(path, "half").expect("written"));
+    let long_ago = std::time::SystemTime::now() - 2 * MAX_TEMP_FILE_AGE;
+    std::fs::File::options()
+        .write(true)
+        .open(&temp_files[0])
+        .and_then(|file| file.set_modified(long_ago))
+        .expect("set mtime");
+    store.prepare_dir(BACKUP).await.expect("prepare the directory again");
+    assert_eq!(temp_files.map(|path| path.exists()), [false, true], "a recent file may still be in use");
 }
 
 #[tokio::test]
-async fn a_file_that_is_not_finished_is_not_there() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let url = format!("file://{}", folder.path().display());
-    let store = Store::open_to_write(&url, &SyncOptions::default()).await.expect("opens");
-    let mut sink = store.create(BACKUP, manifest::MANIFEST).await.expect("begun");
-    sink.write(&vec![b' '; 3 * PIECE], &progress()).await.expect("written");
-    assert_eq!(store.plain(BACKUP, manifest::MANIFEST).await.expect("looked"), None);
+async fn unfinished_file_is_not_visible() {
+    let dir = tempfile::tempdir().expect("temp dir");
+    let url = format!("file://{}", dir.path().display());
+    let store = BackupStore::open_writable(&url, &SyncOptions::default()).await.expect("open the store");
+    let mut sink = store.create(BACKUP, manifest::MANIFEST_FILE).await.expect("create should succeed");
+    sink.write(&vec![b' '; 3 * CHUNK_BYTES], &progress()).await.expect("written");
+    assert_eq!(store.read_plaintext(BACKUP, manifest::MANIFEST_FILE).await.expect("lookup should succeed"), None);
     drop(sink);
-    assert_eq!(store.plain(BACKUP, manifest::MANIFEST).await.expect("looked"), None);
+    assert_eq!(store.read_plaintext(BACKUP, manifest::MANIFEST_FILE).await.expect("lookup should succeed"), None);
 }
 
 #[tokio::test]
-async fn a_bucket_keeps_what_it_is_given_and_a_flipped_bit_is_noticed() {
-    let (endpoint, objects) = bucket_server().await;
+async fn bucket_round_trips_and_detects_bit_flip() {
+    let (endpoint, objects) = start_mock_s3().await;
     let options = SyncOptions { s3_endpoint: endpoint, ..SyncOptions::default() };
-    let open = async || Store::at("s3://backups/dnc", Some("id:secret"), &options, true).await.expect("opens");
-    let (to_write, to_read) = (open().await, open().await);
-    let file = keeps_what_it_is_given(&to_write, &to_read).await;
+    let open = async || {
+        BackupStore::open_with("s3://backups/dnc", Some("id:secret"), &options, true).await.expect("open the store")
+    };
+    let (writer, reader) = (open().await, open().await);
+    let file = assert_round_trip(&writer, &reader).await;
     let key = format!("dnc/{BACKUP}/{}", file.name);
-    objects.lock().get_mut(&key).expect("there")[LONG / 2] ^= 1;
-    assert!(matches!(read_all(&to_read, &file).await, Err(Error::Damaged { .. })));
+    objects.lock().get_mut(&key).expect("the file should exist")[LARGE_FILE_BYTES / 2] ^= 1;
+    assert!(matches!(read_all(&reader, &file).await, Err(Error::Corrupt { .. })));
 }
 
 #[tokio::test]
-async fn a_place_that_is_none_is_refused_and_not_made() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let missing = folder.path().join("not-mounted");
+async fn invalid_location_is_rejected_and_not_created() {
+    let dir = tempfile::tempdir().expect("temp dir");
+    let missing = dir.path().join("not-mounted");
     for url in [format!("file://{}", missing.display()), "https://h/x".into(), "backups".into(), "s3:///x".into()] {
-        let opened = Store::open_to_write(&url, &SyncOptions::default()).await;
+        let opened = BackupStore::open_writable(&url, &SyncOptions::default()).await;
         assert!(matches!(opened, Err(Error::Invalid(_))), "{url}");
     }
     assert!(!missing.exists());
 }
 
 #[tokio::test]
-async fn a_sealed_backup_opens_with_its_key_alone_and_a_clear_one_with_any() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let url = format!("file://{}", folder.path().display());
-    let with = async |keys: &[u8]| {
-        let key_file = folder.path().join("keys");
+async fn encrypted_backup_needs_its_key_and_plaintext_needs_none() {
+    let dir = tempfile::tempdir().expect("temp dir");
+    let url = format!("file://{}", dir.path().display());
+    let open_with_keys = async |keys: &[u8]| {
+        let key_file = dir.path().join("keys");
         std::fs::write(&key_file, keys.iter().map(|key| format!("{key:02x}").repeat(32) + "\n").collect::<String>())
             .expect("written");
-        let store = Store::open_to_write(&url, &SyncOptions::default()).await.expect("opens");
+        let store = BackupStore::open_writable(&url, &SyncOptions::default()).await.expect("open the store");
         store.with_keys(&BackupOptions { key_file, ..BackupOptions::default() }).await.expect("keys")
     };
-    let (old, new) = (with(&[1]).await, with(&[2, 1]).await);
-    let clear = Store::open_to_write(&url, &SyncOptions::default()).await.expect("opens");
-    let of = |store: &Store| manifest::Manifest { encrypted_with: store.sealing(), ..manifest::tests::manifest() };
-    let read = async |store: &Store, backup: &Manifest, file: &File| {
+    let (old, new) = (open_with_keys(&[1]).await, open_with_keys(&[2, 1]).await);
+    let keyless = BackupStore::open_writable(&url, &SyncOptions::default()).await.expect("open the store");
+    let manifest_for = |store: &BackupStore| manifest::Manifest {
+        encrypted_with: store.encryption_key_name(),
+        ..manifest::tests::manifest()
+    };
+    let read = async |store: &BackupStore, backup: &Manifest, file: &BackupFile| {
         let (mut source, mut all) = (store.read(backup, file).await?, Vec::new());
-        while let Some(piece) = source.next().await? {
-            all.extend_from_slice(&piece);
+        while let Some(chunk) = source.next_chunk().await? {
+            all.extend_from_slice(&chunk);
         }
         Ok::<_, Error>(all)
     };
 
     let numbers = b"+12015550100\n".repeat(200_000);
-    let (sealed, plain) = (write(&old, "sealed.jsonl", &numbers).await, write(&clear, "plain.jsonl", &numbers).await);
-    let stored = read_all(&clear, &sealed).await.expect("it is verified without keys");
+    let (encrypted, plain) =
+        (write(&old, "sealed.jsonl", &numbers).await, write(&keyless, "plain.jsonl", &numbers).await);
+    let stored = read_all(&keyless, &encrypted).await.expect("verification needs no key");
     assert!(!stored.windows(10).any(|part| part == b"2015550100"));
     for store in [&old, &new] {
-        assert!(read(store, &of(&old), &sealed).await.expect("it has the key") == numbers);
-        assert!(read(store, &of(&clear), &plain).await.expect("it needs none") == numbers);
+        assert!(read(store, &manifest_for(&old), &encrypted).await.expect("the store has the key") == numbers);
+        assert!(read(store, &manifest_for(&keyless), &plain).await.expect("plaintext needs no key") == numbers);
     }
-    let refused = read(&clear, &of(&old), &sealed).await.expect_err("without a key");
-    assert!(matches!(&refused, Error::NoKey(key) if *key == old.sealing()), "{refused}");
-    assert!(read(&old, &of(&new), &sealed).await.is_err(), "another key's");
-    assert_eq!(new.sealing().len(), 8);
+    let error = read(&keyless, &manifest_for(&old), &encrypted).await.expect_err("without a key");
+    assert!(matches!(&error, Error::MissingKey(key) if *key == old.encryption_key_name()), "{error}");
+    assert!(read(&old, &manifest_for(&new), &encrypted).await.is_err(), "the old store lacks the new key");
+    assert_eq!(new.encryption_key_name().len(), 8);
 }

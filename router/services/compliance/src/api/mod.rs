@@ -17,9 +17,9 @@ dnc_api::from_failures!(crate::Error);
 
 /// The router service for calls, compliance reports and evidence.
 pub struct ComplianceApi {
-    /// What the audit log shows.
+    /// Records calls, and evaluates the audit log.
     pub compliance: Compliance,
-    /// The counts that a report starts from.
+    /// Provides the check counts that a report starts from.
     pub reports: Reports,
 }
 

@@ -1,7 +1,7 @@
 //! Reported calls, the compliance report and evidence.
 
 use dnc_api::grpc::{Requests, Responses};
-use dnc_api::upload::{Spooled, UploadedFile, items_of, mappings};
+use dnc_api::upload::{SpooledFile, UploadedFile, column_mappings, split_items};
 use dnc_api::{Call, Result, header_and_file};
 use dnc_audit::Export;
 use dnc_core::ids::TenantId;
@@ -37,14 +37,14 @@ impl ComplianceApi {
         request: v1::ComplianceRequest,
     ) -> Result<v1::ComplianceReport> {
         let period = Period::parse(&request.start_date, &request.end_date)?;
-        let scope = ReportScope::asked(tenant, request.all_tenants)?;
-        let limit = Compliance::report_time(request.audit_time_s)?;
+        let scope = ReportScope::for_request(tenant, request.all_tenants)?;
+        let timeout = Compliance::report_timeout(request.audit_time_s)?;
         let mut report = self.reports.compliance(scope, period).await?;
         if scope != ReportScope::All {
-            let known = call.cluster.known();
+            let snapshot = call.cluster.snapshot();
             report.company_name =
-                known.view.tenant(tenant).map(|it| it.options.company_name.clone()).unwrap_or_default();
-            report.audit = self.compliance.report(tenant, &report, limit).await;
+                snapshot.view.tenant(tenant).map(|it| it.options.company_name.clone()).unwrap_or_default();
+            report.audit = self.compliance.report(tenant, &report, timeout).await;
         }
         Ok(report)
     }
@@ -71,7 +71,7 @@ impl ComplianceApi {
             .export_violations(
                 tenant,
                 period.first()..=period.last(),
-                crate::Selection::of(request.undetermined, request.policy_warnings)?,
+                crate::Selection::from_flags(request.undetermined, request.policy_warnings)?,
             )
             .await?)
     }
@@ -102,15 +102,15 @@ pub async fn record_calls(
     call: &Call,
     tenant: TenantId,
     header: v1::UploadCallsHeader,
-    file: UploadedFile<Spooled>,
+    file: UploadedFile<SpooledFile>,
 ) -> Result<v1::UploadResult> {
     let log = CallLog {
         name: file.name,
         content: file.content,
-        reading: file.reading,
+        read_options: file.read_options,
         time_zone: header.time_zone,
-        mappings: mappings(&header.column)?,
-        defaults: items_of(&header.set).map(String::from).collect(),
+        mappings: column_mappings(&header.column)?,
+        defaults: split_items(&header.set).map(String::from).collect(),
         dry_run: header.dry_run,
         max_reject_bytes: 1 << 20,
     };

@@ -11,7 +11,7 @@ use axum::response::{Html, IntoResponse, Response};
 use dnc_api::Call;
 use dnc_api::rest::{Params, Problem, Tenant, TenantHeader, parameter_problem};
 use dnc_api::upload::{chunks, receive, response};
-use dnc_core::failure::Invalid;
+use dnc_core::failure::InvalidField;
 use dnc_proto::v1;
 use serde::Deserialize;
 use utoipa::IntoParams;
@@ -46,7 +46,7 @@ pub struct ComplianceParams {
     format: String,
 }
 
-/// The routes of what takes long.
+/// The routes for long-running requests.
 pub fn long_routes() -> OpenApiRouter<Arc<ComplianceApi>> {
     OpenApiRouter::new().routes(routes!(compliance)).routes(routes!(export_violations)).routes(routes!(upload_calls))
 }
@@ -70,16 +70,16 @@ pub async fn compliance(
 ) -> Result<Response, Problem> {
     let ComplianceParams { start_date, end_date, all_tenants, audit_time_s, format } = params;
     if !["", "json", "html"].contains(&format.as_str()) {
-        return Err(Problem::field("format", &Invalid::new("format", "must be json or html")));
+        return Err(Problem::field("format", &InvalidField::new("format", "must be json or html")));
     }
     let tenant = call.tenant_or_all(all_tenants).map_err(parameter_problem)?;
-    let asked = v1::ComplianceRequest { start_date, end_date, all_tenants, audit_time_s };
-    let report = api.get_compliance(&call, tenant, asked).await.map_err(parameter_problem)?;
+    let request = v1::ComplianceRequest { start_date, end_date, all_tenants, audit_time_s };
+    let report = api.get_compliance(&call, tenant, request).await.map_err(parameter_problem)?;
     if format != "html" {
         return Ok(Json(report).into_response());
     }
     let policy = [(CONTENT_SECURITY_POLICY, "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'")];
-    Ok((policy, Html(crate::report_page::page(&report))).into_response())
+    Ok((policy, Html(crate::report_page::render(&report))).into_response())
 }
 
 /// Exports all violations of a period as CSV.

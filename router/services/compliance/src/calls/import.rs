@@ -1,5 +1,5 @@
-//! Imports a dialer's call log, for the command line and for uploads. Valid rows are recorded, and the others are returned.
-//! Importing a file again counts no call twice.
+//! Imports a dialer's call log, for the command line and for uploads. Valid rows are recorded, and invalid ones are
+//! returned. Importing a file again does not count any call twice.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Seek};
@@ -14,52 +14,52 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use tokio::sync::mpsc;
 
-use super::Call;
+use super::ReportedCall;
 use super::columns::{self, Columns};
-use super::times::{BadTime, Times};
-use super::verdict::Doubt;
+use super::times::{CallTimeError, TimeParser};
+use super::verdict::UndeterminedCause;
 use crate::Error;
 
-/// Calls in a request. With all fields at their limits, that stays below gRPC's 4 MiB.
-const BATCH: usize = 1_800;
-/// How many invalid lines are named.
-const NAMED: usize = 20;
-/// The most distinct dates that are examined to infer the order of day and month.
-const MAX_DATES: usize = 1_000;
+/// Calls per request. Even with all fields at their limits, a request stays below gRPC's 4 MiB.
+const BATCH_SIZE: usize = 1_800;
+/// Limits the invalid lines that the result lists individually.
+const MAX_LISTED_ERRORS: usize = 20;
+/// Limits the distinct dates that are sampled to infer the order of day and month.
+const MAX_DATE_SAMPLES: usize = 1_000;
 
 /// A call log, and how to read it.
 pub struct CallLog<R> {
-    /// Its name, for messages.
+    /// The file name, for messages.
     pub name: String,
-    /// Its bytes, which are read twice.
+    /// The file's contents, which are read twice.
     pub content: R,
-    /// Its default country and limits.
-    pub reading: Options,
+    /// The default country and the parser's limits.
+    pub read_options: Options,
     /// The time zone of local times; may be empty.
     pub time_zone: String,
-    /// Columns that are read as a field of another name.
+    /// Explicit assignments of columns to fields.
     pub mappings: Vec<ColumnMapping>,
     /// `FIELD=VALUE` for rows that have no value of their own.
     pub defaults: Vec<String>,
     /// Whether to read the file without recording it.
     pub dry_run: bool,
-    /// The most bytes of rejected rows that are returned.
+    /// The size limit for the rejected rows in the result.
     pub max_reject_bytes: usize,
 }
 
 /// Turns rows into calls.
 struct RowReader {
     columns: Columns,
-    times: Times,
-    reading: Options,
-    usual: MadeCall,
+    times: TimeParser,
+    read_options: Options,
+    defaults: MadeCall,
     now_ms: u64,
     /// The times of the earliest and the latest valid call.
     span: Option<(Timestamp, Timestamp)>,
     inbound: u64,
-    repeated_times: u64,
-    /// By field, the count of cells that were not stored whole.
-    unread: BTreeMap<&'static str, u64>,
+    ambiguous_times: u64,
+    /// By field, the number of cells that were truncated or dropped.
+    truncated: BTreeMap<&'static str, u64>,
 }
 
 impl<R: Read + Seek + Send + 'static> CallLog<R> {
@@ -70,60 +70,60 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
         F: Future<Output = Result<ReportCallsResponse, E>>,
     {
         let (sender, mut batches) = mpsc::channel(1);
-        let reading = tokio::task::spawn_blocking(move || self.read(&sender));
-        let mut sum = ReportCallsResponse::default();
+        let reader = tokio::task::spawn_blocking(move || self.read(&sender));
+        let mut total = ReportCallsResponse::default();
         while let Some(calls) = batches.recv().await {
             let response = send(ReportCallsRequest { calls }).await?;
-            (sum.recorded, sum.listed) = (sum.recorded + response.recorded, sum.listed + response.listed);
+            (total.recorded, total.listed) = (total.recorded + response.recorded, total.listed + response.listed);
             response
                 .undetermined
                 .into_iter()
-                .for_each(|(cause, count)| *sum.undetermined.entry(cause).or_default() += count);
+                .for_each(|(cause, count)| *total.undetermined.entry(cause).or_default() += count);
         }
-        let mut result = reading.await.map_err(|why| Error::Audit(why.into()))??;
-        result.applied = sum.recorded;
-        result.diagnostics.extend((sum.listed > 0).then(|| {
-            reason!("calls_to_listed_numbers", count = sum.listed)
-                .message(format!("calls to a number that was LISTED at the time: {}", sum.listed))
+        let mut result = reader.await.map_err(|reason| Error::Audit(reason.into()))??;
+        result.applied = total.recorded;
+        result.diagnostics.extend((total.listed > 0).then(|| {
+            reason!("calls_to_listed_numbers", count = total.listed)
+                .message(format!("calls to a number that was LISTED at the time: {}", total.listed))
         }));
-        for (cause, count) in sum.undetermined {
-            let why = Doubt::parse(&cause).map_or(cause.as_str(), |doubt| doubt.explanation());
+        for (cause, count) in total.undetermined {
+            let reason = UndeterminedCause::parse(&cause).map_or(cause.as_str(), |parsed| parsed.explanation());
             result.diagnostics.push(
                 reason!("calls_undetermined", count, doubt = cause)
-                    .message(format!("calls that cannot be determined, because {why}: {count}")),
+                    .message(format!("calls that cannot be determined, because {reason}: {count}")),
             );
         }
         Ok(UploadResult { notes: dnc_diagnostic::messages(&result.diagnostics), ..result })
     }
 
     fn read(mut self, batches: &mpsc::Sender<Vec<MadeCall>>) -> Result<UploadResult, Error> {
-        let (mut reader, notes) = self.layout()?;
+        let (mut reader, notes) = self.detect_layout()?;
         let mut result = UploadResult { diagnostics: notes, ..UploadResult::default() };
         let (mut rejects, mut batch, mut is_header) =
             (RejectTable::new(self.max_reject_bytes), Vec::new(), reader.columns.has_header);
         let dry_run = self.dry_run;
         let send = |batch: Vec<MadeCall>| _ = (!dry_run && !batch.is_empty()).then(|| batches.blocking_send(batch));
-        self.rows(&mut |line, cells| {
+        self.for_each_row(&mut |line, cells| {
             if std::mem::take(&mut is_header) || batches.is_closed() {
                 return;
             }
-            match cells.as_ref().map_err(Diagnose::diagnostic).and_then(|cells| reader.call(cells)) {
+            match cells.as_ref().map_err(Diagnose::diagnostic).and_then(|cells| reader.parse_row(cells)) {
                 Ok(call) => {
                     result.valid += u64::from(call.is_some());
                     batch.extend(call);
                 }
                 Err(error) => {
                     let (cells, names) = (cells.unwrap_or_default(), reader.columns.names.iter().enumerate());
-                    let cells = names.map(|(at, name)| (name.as_str(), cells.get(at).map_or("", String::as_str)));
+                    let cells = names.map(|(index, name)| (name.as_str(), cells.get(index).map_or("", String::as_str)));
                     rejects.add(cells, &format!("line {line}: {error}"));
-                    result.lines.extend((result.lines.len() < NAMED).then_some(UploadLine {
+                    result.lines.extend((result.lines.len() < MAX_LISTED_ERRORS).then_some(UploadLine {
                         line,
                         error: error.to_string(),
                         diagnostic: Some(error),
                     }));
                 }
             }
-            if batch.len() == BATCH {
+            if batch.len() == BATCH_SIZE {
                 send(std::mem::take(&mut batch));
             }
         })?;
@@ -145,17 +145,21 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
         })
     }
 
-    /// The first pass: finds the columns, and how dates are written. A file that is damaged fails here, before anything is recorded.
-    fn layout(&mut self) -> Result<(RowReader, Vec<Diagnostic>), Error> {
+    /// The first pass: detects the columns and the date format. A corrupt file fails here, before anything is recorded.
+    fn detect_layout(&mut self) -> Result<(RowReader, Vec<Diagnostic>), Error> {
         let zone = Some(&self.time_zone).filter(|name| !name.is_empty());
-        let zone: Option<TimeZone> = zone.map(|name| filter::time_zone("time_zone", name)).transpose()?;
-        let mut usual = MadeCall::default();
-        self.defaults.iter().try_for_each(|setting| columns::set_default(&mut usual, setting)).map_err(Error::File)?;
+        let zone: Option<TimeZone> = zone.map(|name| filter::parse_time_zone("time_zone", name)).transpose()?;
+        let mut defaults = MadeCall::default();
+        self.defaults
+            .iter()
+            .try_for_each(|setting| columns::set_default(&mut defaults, setting))
+            .map_err(Error::File)?;
         let (mappings, mut columns, mut samples) = (self.mappings.clone(), None, BTreeMap::new());
-        let mut notes = self.rows(&mut |_, cells| {
-            let first = || cells.as_ref().map_err(Diagnose::diagnostic).and_then(|first| Columns::of(first, &mappings));
+        let mut notes = self.for_each_row(&mut |_, cells| {
+            let first =
+                || cells.as_ref().map_err(Diagnose::diagnostic).and_then(|first| Columns::detect(first, &mappings));
             if let (Ok(columns), Ok(cells)) = (columns.get_or_insert_with(first), &cells)
-                && samples.len() < MAX_DATES
+                && samples.len() < MAX_DATE_SAMPLES
             {
                 let time = columns.time(cells);
                 let date = time
@@ -166,58 +170,72 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
         })?;
         let columns =
             columns.unwrap_or_else(|| Err(reason!("file_empty").message("the file is empty"))).map_err(Error::File)?;
-        let mut times = Times { dates: Dates::of(samples.values().map(String::as_bytes)), zone };
-        let fails = |times: &Times, why| samples.values().any(|text| times.read(text) == Err(why));
-        if self.reading.default_country == 1 && fails(&times, BadTime::DayOrMonth) && times.dates.prefer_month_first() {
+        let mut times = TimeParser { dates: Dates::of(samples.values().map(String::as_bytes)), zone };
+        let fails_with = |times: &TimeParser, error| samples.values().any(|text| times.parse(text) == Err(error));
+        if self.read_options.default_country == 1
+            && fails_with(&times, CallTimeError::AmbiguousDate)
+            && times.dates.prefer_month_first()
+        {
             notes.push(reason!("month_first").message("dates are read with the month first, as in the US"));
         }
-        if fails(&times, BadTime::NoZone) {
-            return Err(Error::File(BadTime::NoZone.diagnostic()));
+        if fails_with(&times, CallTimeError::NoZone) {
+            return Err(Error::File(CallTimeError::NoZone.diagnostic()));
         }
-        let (reading, now_ms, unread) = (self.reading.clone(), dnc_clock::now_ms(), BTreeMap::new());
+        let (read_options, now_ms, truncated) = (self.read_options.clone(), dnc_clock::now_ms(), BTreeMap::new());
         Ok((
-            RowReader { columns, times, reading, usual, now_ms, span: None, inbound: 0, repeated_times: 0, unread },
+            RowReader {
+                columns,
+                times,
+                read_options,
+                defaults,
+                now_ms,
+                span: None,
+                inbound: 0,
+                ambiguous_times: 0,
+                truncated,
+            },
             notes,
         ))
     }
 
-    fn rows(&mut self, each: &mut dyn FnMut(u64, Cells)) -> Result<Vec<Diagnostic>, Error> {
+    fn for_each_row(&mut self, on_row: &mut dyn FnMut(u64, Cells)) -> Result<Vec<Diagnostic>, Error> {
         self.content.rewind().map_err(|_| {
             Error::File(reason!("file_unreadable").message("a call log is read twice, so it cannot be a pipe"))
         })?;
-        table_with_local_times(&self.name, &mut self.content, &self.reading, each)
+        table_with_local_times(&self.name, &mut self.content, &self.read_options, on_row)
             .map(dnc_files::reading_notes)
-            .map_err(|why| match why {
+            .map_err(|error| match error {
                 ListFileError::Read { file, source } => {
                     Error::File(reason!("file_unreadable", file).message(format!("cannot read {file}: {source}")))
                 }
-                why => Error::File(why.diagnostic()),
+                error => Error::File(error.diagnostic()),
             })
     }
 }
 
 impl RowReader {
-    /// The call of a row; `None` for an inbound one.
-    fn call(&mut self, cells: &[String]) -> Result<Option<MadeCall>, Diagnostic> {
+    /// Converts a row to a call. Returns `None` for an inbound or internal call.
+    fn parse_row(&mut self, cells: &[String]) -> Result<Option<MadeCall>, Diagnostic> {
         let direction = self.columns.cell("direction", cells).to_lowercase();
         if direction == "in" || ["inbound", "incoming", "internal"].iter().any(|word| direction.contains(word)) {
             self.inbound += 1;
             return Ok(None);
         }
-        let number = phone_number(self.columns.cell("phone_number", cells), &self.reading);
+        let number = phone_number(self.columns.cell("phone_number", cells), &self.read_options);
         let number =
             number.ok_or_else(|| reason!("invalid_number").message("the called number is missing or invalid"))?;
-        let (time, is_repeated) = self.times.read(&self.columns.time(cells)).map_err(|why| why.diagnostic())?;
-        let mut call = MadeCall { phone_number: number.to_string(), called_at: time.to_string(), ..self.usual.clone() };
+        let (time, is_ambiguous) = self.times.parse(&self.columns.time(cells)).map_err(|error| error.diagnostic())?;
+        let mut call =
+            MadeCall { phone_number: number.to_string(), called_at: time.to_string(), ..self.defaults.clone() };
         let filled = self.columns.fields.iter().zip(cells).filter(|(_, cell)| !cell.is_empty());
         for (field, cell) in filled.filter_map(|(field, cell)| Some(((*field)?, cell))) {
-            if !columns::set(&mut call, field, cell) {
-                *self.unread.entry(field).or_default() += 1;
+            if !columns::set_field(&mut call, field, cell) {
+                *self.truncated.entry(field).or_default() += 1;
             }
         }
-        Call::parse(call.clone(), self.now_ms).map_err(|why| why.diagnostic())?;
+        ReportedCall::parse(call.clone(), self.now_ms).map_err(|error| error.diagnostic())?;
         self.span = Some(self.span.map_or((time, time), |(first, last)| (first.min(time), last.max(time))));
-        self.repeated_times += u64::from(is_repeated);
+        self.ambiguous_times += u64::from(is_ambiguous);
         Ok(Some(call))
     }
 
@@ -228,12 +246,12 @@ impl RowReader {
                 reason!("calls_skipped", count = self.inbound).message("inbound and internal calls skipped"),
             ),
             (
-                self.repeated_times,
-                reason!("ambiguous_times", count = self.repeated_times)
+                self.ambiguous_times,
+                reason!("ambiguous_times", count = self.ambiguous_times)
                     .message("times in the hour that repeats when clocks are set back, read as the first"),
             ),
         ];
-        let unread = self.unread.iter().map(|(field, count)| {
+        let truncated = self.truncated.iter().map(|(field, count)| {
             (
                 *count,
                 reason!("values_shortened", count, field)
@@ -246,9 +264,9 @@ impl RowReader {
         });
         counts
             .into_iter()
-            .chain(unread)
+            .chain(truncated)
             .filter(|(count, _)| *count > 0)
-            .map(|(count, what)| what.reason().message(format!("{what}: {count}")))
+            .map(|(count, note)| note.reason().message(format!("{note}: {count}")))
             .chain(span)
             .collect()
     }

@@ -1,13 +1,13 @@
 //! Whether a reported call complied with the calling hours and had the consent that it needed. Pure.
 
-use dnc_audit::words::{self, policy::*};
+use dnc_audit::convert::{self, policy::*};
 use dnc_core::policy::{CallProfile, Compliance, Consent, LineType, Location, LocationId, Mode, Rulebook};
 use dnc_core::tenant::Tenant;
-use dnc_core::verdict::Judgement;
+use dnc_core::verdict::Evaluation;
 use dnc_core::view::View;
 use dnc_proof::facts::Outcome;
 
-use super::Call;
+use super::ReportedCall;
 
 /// The policy results of a call. A policy that was off, or whose facts are unknown, has none.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
@@ -38,52 +38,54 @@ struct ConsentFacts {
     has_profile: bool,
 }
 
-/// Evaluates the calls of one tenant by one view.
-pub struct PolicyJudge<'a> {
-    book: Rulebook<'a>,
+/// Evaluates one tenant's calls against the policies in one view of the catalog.
+pub struct CallPolicyEvaluator<'a> {
+    rulebook: Rulebook<'a>,
     tenant: &'a Tenant,
     version: String,
-    /// Whether the view is that of the calls' time. Otherwise nothing counts as enforced.
-    is_known: bool,
+    /// Whether the view is the one that was in force when the calls were made. If not, no policy counts as enforced.
+    has_history: bool,
 }
 
-impl<'a> PolicyJudge<'a> {
-    pub fn new(view: &'a View, tenant: &'a Tenant, is_known: bool) -> Self {
-        let book = Rulebook::of(view, tenant.id);
-        Self { book, tenant, version: book.version(), is_known }
+impl<'a> CallPolicyEvaluator<'a> {
+    pub fn new(view: &'a View, tenant: &'a Tenant, has_history: bool) -> Self {
+        let rulebook = Rulebook::for_tenant(view, tenant.id);
+        Self { rulebook, tenant, version: rulebook.version(), has_history }
     }
 
-    /// `judgement` is the number's at the time of the call, if that is known.
-    pub fn judge(&self, call: &Call, judgement: Option<&Judgement>) -> CallPolicy {
-        let (options, at) = (&self.tenant.options, words::moment(call.at_ms));
+    /// `evaluation` is the number's evaluation at the time of the call, if known.
+    pub fn evaluate(&self, call: &ReportedCall, evaluation: Option<&Evaluation>) -> CallPolicy {
+        let (options, at) = (&self.tenant.options, convert::timestamp(call.at_ms));
         let profile =
-            options.profile_of(call.options.profile, Some(call.campaign.as_str()).filter(|name| !name.is_empty()));
-        let unless_off =
-            |mode: Mode| Some(if self.is_known { mode } else { mode.min(Mode::Report) }).filter(|it| *it != Mode::Off);
-        let hours = unless_off(options.policies.hours).map(|mode| {
-            let location = call.options.address.locate(LocationId::of(call.number));
-            let (compliance, restriction) = self.book.hours_of_call(&location, profile.technology, at);
+            options.resolve_profile(call.options.profile, Some(call.campaign.as_str()).filter(|name| !name.is_empty()));
+        let effective_mode = |mode: Mode| {
+            Some(if self.has_history { mode } else { mode.min(Mode::Report) }).filter(|it| *it != Mode::Off)
+        };
+        let hours = effective_mode(options.policies.hours).map(|mode| {
+            let location = call.options.address.locate(LocationId::for_number(call.number));
+            let (compliance, restriction) = self.rulebook.hours_compliance(&location, profile.technology, at);
             let rule = restriction.map(|it| it.to_string()).unwrap_or_default();
             HoursFacts { compliance, mode, location, rule, has_address: !call.options.address.is_empty() }
         });
-        let consent =
-            unless_off(options.policies.consent).zip(judgement.filter(|_| self.is_known)).map(|(mode, judgement)| {
-                let Judgement { consent: recorded, line_type, .. } = *judgement;
-                let need = self.book.consent(profile, line_type, words::day(call.at_ms));
+        let consent = effective_mode(options.policies.consent).zip(evaluation.filter(|_| self.has_history)).map(
+            |(mode, evaluation)| {
+                let Evaluation { consent: recorded, line_type, .. } = *evaluation;
+                let requirement = self.rulebook.consent(profile, line_type, convert::utc_date(call.at_ms));
                 let (compliance, has_profile) =
-                    (need.compliance(recorded), call.options.profile != CallProfile::default());
-                let rule = if compliance == Compliance::Met { "" } else { need.citation }.into();
+                    (requirement.compliance(recorded), call.options.profile != CallProfile::default());
+                let rule = if compliance == Compliance::Met { "" } else { requirement.citation }.into();
                 ConsentFacts {
                     compliance,
                     mode,
-                    required: need.required,
+                    required: requirement.required,
                     recorded,
                     line_type,
                     rule,
                     profile,
                     has_profile,
                 }
-            });
+            },
+        );
         CallPolicy { hours, consent, version: self.version.clone() }
     }
 }
@@ -97,10 +99,10 @@ impl CallPolicy {
                 .with(HOURS, hours.compliance.as_str())
                 .with(HOURS_MODE, hours.mode.as_str())
                 .with(HOURS_RULE, &hours.rule)
-                .with(PLACES, words::joined(hours.location.places()))
-                .with(TIME_ZONES, words::joined(hours.location.zones().iter().map(|zone| zone.name())))
+                .with(JURISDICTIONS, convert::comma_list(hours.location.places()))
+                .with(TIME_ZONES, convert::comma_list(hours.location.zones().iter().map(|zone| zone.name())))
                 .with(ADDRESS_STATED, stated(hours.has_address))
-                .with(VERSION, &self.version);
+                .with(RULES_VERSION, &self.version);
         }
         if let Some(consent) = &self.consent {
             outcome = outcome
@@ -112,7 +114,7 @@ impl CallPolicy {
                 .with(LINE_TYPE, consent.line_type.as_str())
                 .with(CALL_KIND, call_kind(consent.profile.names()))
                 .with(KIND_STATED, stated(consent.has_profile))
-                .with(VERSION, &self.version);
+                .with(RULES_VERSION, &self.version);
         }
         outcome
     }

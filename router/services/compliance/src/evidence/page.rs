@@ -1,14 +1,14 @@
 //! The evidence for one number as a printable page. Pure.
 
 use askama::Template;
-use dnc_audit::words;
+use dnc_audit::convert;
 use dnc_core::hex;
 use dnc_core::ids::RequestId;
 use dnc_core::policy::Compliance;
 use dnc_proof::merkle::sha256;
 
-use super::sentences::{Writer, basis, detail, formatted};
-use super::{Dossier, time_of};
+use super::sentences::{SentenceWriter, describe_basis, detail, format_number};
+use super::{Dossier, record_time_ms};
 use crate::html::{Summary, Table, call_counts};
 use crate::report::events::StoredVerdict;
 use crate::report::findings::{Conclusion, Finding, OptOutStatus, ViolationKind};
@@ -37,10 +37,10 @@ struct CallBox {
     lists: Vec<String>,
 }
 
-/// The page. `proof` is the file that goes with it.
-pub fn html(dossier: &Dossier, proof: &str) -> String {
-    let writer = Writer { zone: &dossier.zone, number: dossier.number };
-    let title = format!("Do Not Call records for {}", formatted(dossier.number));
+/// Renders the page as HTML. `proof` is the accompanying proof file, whose hash the page shows.
+pub fn render(dossier: &Dossier, proof: &str) -> String {
+    let writer = SentenceWriter { zone: &dossier.zone, number: dossier.number };
+    let title = format!("Do Not Call records for {}", format_number(dossier.number));
     let range = match (*dossier.times.start(), *dossier.times.end()) {
         (0, u64::MAX) => "all records".into(),
         (0, until) => format!("until {}", writer.time(until)),
@@ -49,14 +49,14 @@ pub fn html(dossier: &Dossier, proof: &str) -> String {
     };
     let rows = |wanted: &dyn Fn(&str) -> bool| {
         let mut records: Vec<_> = dossier.records.values().filter(|record| wanted(&record.event)).collect();
-        records.sort_by_key(|record| time_of(record));
+        records.sort_by_key(|record| record_time_ms(record));
         records
             .into_iter()
-            .map(|it| vec![writer.time(time_of(it)), writer.event(it), it.id.clone()])
+            .map(|record| vec![writer.time(record_time_ms(record)), writer.describe_event(record), record.id.clone()])
             .collect::<Vec<_>>()
     };
     let (changes, head) = (rows(&|event| event != "check" && event != "call"), &["Time", "What happened", "Record"]);
-    let unlogged = unlogged(dossier, &writer);
+    let unlogged = unlogged_rows(dossier, &writer);
     let has_entries = !changes.is_empty() || !unlogged.is_empty();
     let tables = [
         Table { title: "Opt-outs, consents and business relationships, of any date", head, rows: changes },
@@ -73,7 +73,7 @@ pub fn html(dossier: &Dossier, proof: &str) -> String {
         range,
         generated: writer.time(dnc_clock::now_ms()),
         summary: summary(dossier),
-        calls: dossier.findings.iter().map(|finding| call(dossier, finding, &writer)).collect(),
+        calls: dossier.findings.iter().map(|finding| call_box(dossier, finding, &writer)).collect(),
         has_entries,
         tables: tables.into_iter().filter(|table| !table.rows.is_empty()).collect(),
         proof_sha256: hex(&sha256(proof.as_bytes())),
@@ -88,22 +88,23 @@ fn summary(dossier: &Dossier) -> Summary {
         0 => "The available records have no call to this number in this period.".into(),
         _ => call_counts(calls, violations, undetermined),
     }];
-    let count = |name| dossier.findings.iter().filter(|it| it.policy.warnings().any(|warning| warning == name)).count();
-    let (late, unwanted) = (count("outside_hours"), count("no_consent"));
-    lines
-        .extend((late + unwanted > 0).then(|| {
-            format!("Calls outside the calling hours: {late}. Calls without the needed consent: {unwanted}.")
-        }));
+    let count = |name| {
+        dossier.findings.iter().filter(|finding| finding.policy.warnings().any(|warning| warning == name)).count()
+    };
+    let (outside_hours, no_consent) = (count("outside_hours"), count("no_consent"));
+    lines.extend((outside_hours + no_consent > 0).then(|| {
+        format!("Calls outside the calling hours: {outside_hours}. Calls without the needed consent: {no_consent}.")
+    }));
     lines.extend(dossier.omissions.iter().map(|omission| format!("Incomplete: {omission}.")));
     let class = match () {
         () if violations > 0 => "bad",
-        () if undetermined > 0 || late + unwanted > 0 || !dossier.omissions.is_empty() => "doubt",
+        () if undetermined > 0 || outside_hours + no_consent > 0 || !dossier.omissions.is_empty() => "doubt",
         () => "",
     };
     Summary { class, lines }
 }
 
-fn call(dossier: &Dossier, finding: &Finding, writer: &Writer<'_>) -> CallBox {
+fn call_box(dossier: &Dossier, finding: &Finding, writer: &SentenceWriter<'_>) -> CallBox {
     let record = &dossier.records[&finding.record];
     let (class, status, conclusion) = match finding.conclusion {
         Conclusion::Compliant => ("", "CLEAR and scrubbed", None),
@@ -118,7 +119,7 @@ fn call(dossier: &Dossier, finding: &Finding, writer: &Writer<'_>) -> CallBox {
     };
     let mut lines: Vec<String> = conclusion.into_iter().collect();
     if class != "doubt" || finding.check.is_none() {
-        lines.push(writer.at_call(record));
+        lines.push(writer.describe_call_verdict(record));
     }
     let opt_out = match finding.opt_out {
         OptOutStatus::None => None,
@@ -133,25 +134,25 @@ fn call(dossier: &Dossier, finding: &Finding, writer: &Writer<'_>) -> CallBox {
     lines.extend(finding.amendment.map(|(at_ms, id)| {
         format!("Amended on {}: an opt-out from before the call was entered after the call had been reported (record {id}).", writer.time(at_ms))
     }));
-    lines.extend(writer.policy_of_call(record, finding.at_ms, finding.policy));
+    lines.extend(writer.describe_call_policy(record, finding.at_ms, finding.policy));
     let breaches =
         [(finding.policy.hours, ", outside the calling hours"), (finding.policy.consent, ", without consent")];
     let breaches: String =
         breaches.into_iter().filter(|(it, _)| *it == Some(Compliance::Broken)).map(|(_, text)| text).collect();
     let (class, status) =
         (if class.is_empty() && !breaches.is_empty() { "doubt" } else { class }, format!("{status}{breaches}"));
-    let mut lists = writer.lists(record);
+    let mut lists = writer.describe_lists(record);
     if let Some(check) = finding.check.and_then(|id| dossier.records.get(&id)) {
         lines.push(format!(
             "The check for this call (record {}) was on {}. {}",
             check.id,
-            writer.time(time_of(check)),
-            writer.event(check)
+            writer.time(record_time_ms(check)),
+            writer.describe_event(check)
         ));
-        let earlier: Vec<_> = writer.lists(check).into_iter().filter(|it| !lists.contains(it)).collect();
+        let earlier: Vec<_> = writer.describe_lists(check).into_iter().filter(|it| !lists.contains(it)).collect();
         lists.extend(earlier.into_iter().map(|it| format!("At the check: {it}")));
     }
-    lines.push(writer.reported(record));
+    lines.push(writer.describe_report(record));
     CallBox { class, time: writer.time(finding.at_ms), status, record: finding.record.to_string(), lines, lists }
 }
 
@@ -168,14 +169,14 @@ fn explanation(kind: ViolationKind, verdict: StoredVerdict) -> &'static str {
     }
 }
 
-/// The opt-outs and exemptions from before the log, or whose records are gone.
-fn unlogged(dossier: &Dossier, writer: &Writer<'_>) -> Vec<Vec<String>> {
+/// Returns table rows for the opt-outs and exemptions that predate the audit log, or whose records are gone.
+fn unlogged_rows(dossier: &Dossier, writer: &SentenceWriter<'_>) -> Vec<Vec<String>> {
     let is_logged = |event: &str, id: RequestId| {
         dossier.records.values().any(|it| it.event == event && detail(it, "entry_id") == id.to_string())
     };
     let mut rows = Vec::new();
     for (_, opt_out, removal) in &dossier.stored.opt_outs {
-        if !is_logged(words::SUPPRESSED, opt_out.id) {
+        if !is_logged(convert::OPT_OUT_ADDED, opt_out.id) {
             let requested =
                 opt_out.requested_ms.map(|ms| format!(" The consumer had asked on {}.", writer.request_time(ms)));
             rows.push((
@@ -183,7 +184,7 @@ fn unlogged(dossier: &Dossier, writer: &Writer<'_>) -> Vec<Vec<String>> {
                 format!("The number was added to the internal DNC list.{}", requested.unwrap_or_default()),
             ));
         }
-        let removal = removal.as_ref().filter(|_| !is_logged(words::RELEASED, opt_out.id));
+        let removal = removal.as_ref().filter(|_| !is_logged(convert::OPT_OUT_REMOVED, opt_out.id));
         rows.extend(removal.map(|it| (it.removed_ms, "An entry was removed from the internal DNC list.".into())));
     }
     for (exemption, removal) in &dossier.stored.exemptions {
@@ -192,15 +193,19 @@ fn unlogged(dossier: &Dossier, writer: &Writer<'_>) -> Vec<Vec<String>> {
             rows.push((exemption.granted_ms, "Consent was revoked while no exemption was on record.".into()));
             continue;
         }
-        if !is_logged(words::GRANTED, exemption.id) {
+        if !is_logged(convert::EXEMPTION_GRANTED, exemption.id) {
             rows.push((
                 exemption.granted_ms,
-                format!("An exemption was recorded: {}, dated {}.", basis(exemption.ground.as_str()), exemption.since),
+                format!(
+                    "An exemption was recorded: {}, dated {}.",
+                    describe_basis(exemption.basis.as_str()),
+                    exemption.since
+                ),
             ));
         }
-        let removal = removal.as_ref().filter(|_| !is_logged(words::ENDED, exemption.id));
+        let removal = removal.as_ref().filter(|_| !is_logged(convert::EXEMPTION_ENDED, exemption.id));
         rows.extend(removal.map(|it| (it.removed_ms, "An exemption was revoked or otherwise ended.".into())));
     }
     rows.sort();
-    rows.into_iter().map(|(at_ms, what)| vec![writer.time(at_ms), what]).collect()
+    rows.into_iter().map(|(at_ms, description)| vec![writer.time(at_ms), description]).collect()
 }

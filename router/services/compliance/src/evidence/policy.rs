@@ -1,17 +1,17 @@
 //! Calling hours and consent in plain sentences. Pure.
 
-use dnc_audit::words::policy::*;
-use dnc_audit::words::{millis, moment};
+use dnc_audit::convert::policy::*;
+use dnc_audit::convert::{millis, timestamp};
 use dnc_core::policy::Compliance;
 use dnc_proto::v1::AuditRecord;
 use jiff::tz::TimeZone;
 
-use super::sentences::{Writer, detail};
+use super::sentences::{SentenceWriter, detail};
 use crate::report::policy::PolicyFinding;
 
-impl Writer<'_> {
-    /// The results of a call. Where they differ from its record, they come from its check.
-    pub fn policy_of_call(&self, call: &AuditRecord, at_ms: u64, finding: PolicyFinding) -> Vec<String> {
+impl SentenceWriter<'_> {
+    /// Describes a call's hours and consent results. A result that differs from the call's record comes from its check.
+    pub fn describe_call_policy(&self, call: &AuditRecord, at_ms: u64, finding: PolicyFinding) -> Vec<String> {
         let hours = finding.hours.map(|compliance| {
             let start = match compliance {
                 Compliance::Met => "The call was within the calling hours",
@@ -24,7 +24,7 @@ impl Writer<'_> {
             let local = |name| {
                 Some(format!(
                     "{} in {name}",
-                    moment(at_ms).to_zoned(TimeZone::get(name).ok()?).strftime("%a %-I:%M %p")
+                    timestamp(at_ms).to_zoned(TimeZone::get(name).ok()?).strftime("%a %-I:%M %p")
                 ))
             };
             let times: Vec<String> = detail(call, TIME_ZONES).split(", ").filter_map(local).collect();
@@ -33,7 +33,7 @@ impl Writer<'_> {
             } else {
                 format!(" The called party's time was {}.", times.join(", or "))
             };
-            format!("{start}{}.{times}", self.suffix(call, HOURS_RULE, ": ", ""))
+            format!("{start}{}.{times}", self.wrap_detail(call, HOURS_RULE, ": ", ""))
         });
         let consent = finding.consent.map(|compliance| {
             let start = match compliance {
@@ -49,34 +49,34 @@ impl Writer<'_> {
             format!(
                 "{start}. Kind of call: {kind}. Line type: {line}. Consent needed by the strictest reading: {required}{}. Consent on \
                  record: {recorded}.",
-                self.suffix(call, CONSENT_RULE, " (", ")")
+                self.wrap_detail(call, CONSENT_RULE, " (", ")")
             )
         });
-        let version = Some(self.suffix(call, VERSION, "These results are from the rules in version ", "."))
+        let version = Some(self.wrap_detail(call, RULES_VERSION, "These results are from the rules in version ", "."))
             .filter(|it| !it.is_empty());
         hours.into_iter().chain(consent).chain(version).collect()
     }
 
-    /// What a check found about hours and consent.
-    pub fn policy_of_check(&self, check: &AuditRecord) -> String {
-        let consent = self.suffix(
+    /// Describes a check's hours and consent results.
+    pub fn describe_check_policy(&self, check: &AuditRecord) -> String {
+        let consent = self.wrap_detail(
             check,
             CONSENT_RULE,
             &format!(" It found no {} consent on record (", detail(check, CONSENT_REQUIRED)),
             ").",
         );
-        let until = detail(check, UNTIL)
+        let until = detail(check, HOURS_UNTIL)
             .parse()
             .map(|time| format!(" The calling hours allowed a call until {}.", self.time(millis(time))));
-        until.unwrap_or_else(|_| self.suffix(check, HOURS_RULE, " At that hour, ", ".")) + &consent
+        until.unwrap_or_else(|_| self.wrap_detail(check, HOURS_RULE, " At that hour, ", ".")) + &consent
     }
 
-    /// A detail between two texts; empty if the record lacks it.
-    fn suffix(&self, record: &AuditRecord, name: &str, before: &str, after: &str) -> String {
+    /// Returns a detail between `before` and `after`, or an empty string if the record lacks it.
+    fn wrap_detail(&self, record: &AuditRecord, name: &str, before: &str, after: &str) -> String {
         match detail(record, name) {
             "" => String::new(),
-            text if name == VERSION => format!("{before}{text}{after}"),
-            text => format!("{before}{}{after}", self.text(text)),
+            text if name == RULES_VERSION => format!("{before}{text}{after}"),
+            text => format!("{before}{}{after}", self.redact(text)),
         }
     }
 }

@@ -1,17 +1,17 @@
-//! Records in plain sentences. Pure.
+//! Describes audit records in plain sentences, for the evidence page. Pure.
 
-use dnc_audit::words::{self, moment};
+use dnc_audit::convert::{self, timestamp};
 use dnc_core::number::PhoneNumber;
 use dnc_proto::v1::{AuditRecord, Evidence};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
 use crate::calls::REPORTED_AT;
-use crate::calls::verdict::{CAUSE, Doubt, VERDICT};
-use crate::html::reason;
-use crate::report::events::restored_from;
+use crate::calls::verdict::{CAUSE, UndeterminedCause, VERDICT};
+use crate::html::describe_reason;
+use crate::report::events::original_added_ms;
 
-/// The labels of what a dialer reports about a call. Its own numbers are the company's.
+/// The fields of a reported call, with their labels. The caller ID is the company's own number, so it is not redacted.
 const CALL_FIELDS: [(&str, &str); 12] = [
     ("calling_number", "caller ID"),
     ("caller_id_name", "caller ID name"),
@@ -27,13 +27,13 @@ const CALL_FIELDS: [(&str, &str); 12] = [
     ("called_party", "called party"),
 ];
 
-/// The details of a change that a person enters.
-const ENTERED: [&str; 5] = ["added_by", "removed_by", "granted_by", "reason", "scope"];
-/// The start of the call ID of a scrub's checks.
-const SCRUB: &str = "scrub";
+/// The details of a change that contain text entered by a user.
+const FREE_TEXT_DETAILS: [&str; 5] = ["added_by", "removed_by", "granted_by", "reason", "scope"];
+/// The call ID prefix of the checks from a lead file scrub.
+const SCRUB_ID_PREFIX: &str = "scrub";
 
-/// Writes for one consumer.
-pub struct Writer<'a> {
+/// Writes sentences about one consumer's number, and redacts other people's numbers.
+pub struct SentenceWriter<'a> {
     pub zone: &'a TimeZone,
     pub number: PhoneNumber,
 }
@@ -42,9 +42,9 @@ pub fn detail<'a>(record: &'a AuditRecord, name: &str) -> &'a str {
     record.details.get(name).map_or("", String::as_str)
 }
 
-/// What an exemption of a basis is.
-pub fn basis(ground: &str) -> &'static str {
-    match ground {
+/// Describes an exemption's basis, which records store as `ground`.
+pub fn describe_basis(basis: &str) -> &'static str {
+    match basis {
         "purchase" => "an established business relationship (a purchase)",
         "inquiry" => "an established business relationship (an inquiry)",
         "express_consent" => "express consent",
@@ -52,8 +52,8 @@ pub fn basis(ground: &str) -> &'static str {
     }
 }
 
-/// A number as people write it.
-pub fn formatted(number: PhoneNumber) -> String {
+/// Formats a North American number as `(201) 555-0100`, and any other in E.164.
+pub fn format_number(number: PhoneNumber) -> String {
     let text = number.to_string();
     match text.strip_prefix("+1").filter(|digits| digits.len() == 10) {
         Some(digits) => format!("({}) {}-{}", &digits[..3], &digits[3..6], &digits[6..]),
@@ -61,33 +61,37 @@ pub fn formatted(number: PhoneNumber) -> String {
     }
 }
 
-impl Writer<'_> {
+impl SentenceWriter<'_> {
     pub fn time(&self, ms: u64) -> String {
-        moment(ms).to_zoned(self.zone.clone()).strftime("%a %b %-d, %Y, %-I:%M:%S %p %Z").to_string()
+        timestamp(ms).to_zoned(self.zone.clone()).strftime("%a %b %-d, %Y, %-I:%M:%S %p %Z").to_string()
     }
 
-    fn time_in(&self, record: &AuditRecord, name: &str) -> Option<String> {
-        detail(record, name).parse::<Timestamp>().ok().map(|time| self.time(words::millis(time)))
+    fn detail_time(&self, record: &AuditRecord, name: &str) -> Option<String> {
+        detail(record, name).parse::<Timestamp>().ok().map(|time| self.time(convert::millis(time)))
     }
 
-    /// A request time. Midnight UTC stands for a date without a time.
+    /// Formats the time of an opt-out request. Midnight UTC represents a date without a time.
     pub fn request_time(&self, ms: u64) -> String {
-        if ms.is_multiple_of(86_400_000) { words::day(ms).strftime("%a %b %-d, %Y").to_string() } else { self.time(ms) }
+        if ms.is_multiple_of(86_400_000) {
+            convert::utc_date(ms).strftime("%a %b %-d, %Y").to_string()
+        } else {
+            self.time(ms)
+        }
     }
 
-    /// Text that a person or a dialer entered, without other people's numbers.
-    pub fn text(&self, text: &str) -> String {
-        let is_part = |c: char| c.is_ascii_digit() || "+()-. ".contains(c);
-        let own = (self.number.to_u64() % 10_000_000_000).to_string();
+    /// Masks other people's phone numbers in text that a user or a dialer entered.
+    pub fn redact(&self, text: &str) -> String {
+        let is_phone_char = |c: char| c.is_ascii_digit() || "+()-. ".contains(c);
+        let own_digits = (self.number.to_u64() % 10_000_000_000).to_string();
         let mut masked = text.to_owned();
         for run in text
-            .split(|c| !is_part(c))
+            .split(|c| !is_phone_char(c))
             .map(|run| run.trim_matches(|c: char| !c.is_ascii_digit() && c != '(' && c != '+'))
         {
             let digits: String = run.chars().filter(char::is_ascii_digit).collect();
             // Asterisk's call IDs are seconds since 1970, a dot and a counter.
             let is_id = run.starts_with('1') && run.find('.') == Some(10);
-            let is_own = digits.len() <= 13 && digits.ends_with(&own);
+            let is_own = digits.len() <= 13 && digits.ends_with(&own_digits);
             let is_date = run.len() >= 10
                 && run[..10].parse::<jiff::civil::Date>().is_ok()
                 && run.as_bytes()[4] == b'-'
@@ -99,31 +103,31 @@ impl Writer<'_> {
         masked
     }
 
-    /// Whether entered text of a record has other people's numbers.
-    pub fn withholds_from(&self, record: &AuditRecord) -> bool {
+    /// Whether a record's free text contains other people's numbers.
+    pub fn needs_redaction(&self, record: &AuditRecord) -> bool {
         let names = CALL_FIELDS.map(|(name, _)| name).into_iter().filter(|name| *name != "calling_number");
-        let details = names.chain(ENTERED).map(|name| detail(record, name));
-        let call_id = Some(&*record.call_id).filter(|id| !id.starts_with(SCRUB));
-        details.chain(call_id).chain([&*record.brand, &*record.campaign]).any(|text| self.text(text) != text)
+        let details = names.chain(FREE_TEXT_DETAILS).map(|name| detail(record, name));
+        let call_id = Some(&*record.call_id).filter(|id| !id.starts_with(SCRUB_ID_PREFIX));
+        details.chain(call_id).chain([&*record.brand, &*record.campaign]).any(|text| self.redact(text) != text)
     }
 
     /// A verdict, as a phrase that follows "was".
-    fn verdict(&self, record: &AuditRecord, verdict: &str, cause: &str) -> String {
-        let reasons: Vec<&str> = record.reasons.iter().map(|name| reason(name)).collect();
+    fn describe_verdict(&self, record: &AuditRecord, verdict: &str, cause: &str) -> String {
+        let reasons: Vec<&str> = record.reasons.iter().map(|name| describe_reason(name)).collect();
         match (verdict, detail(record, "ground")) {
             ("CLEAR", "") => "CLEAR".into(),
-            ("CLEAR", ground) => format!("CLEAR, because {} overrode its listing", basis(ground)),
+            ("CLEAR", basis) => format!("CLEAR, because {} overrode its listing", describe_basis(basis)),
             ("LISTED", _) => format!("LISTED, because {}", reasons.join(", and ")),
-            _ => format!("UNKNOWN, because {}", reason(cause)),
+            _ => format!("UNKNOWN, because {}", describe_reason(cause)),
         }
     }
 
     /// A sentence for each list behind a verdict.
-    pub fn lists(&self, record: &AuditRecord) -> Vec<String> {
+    pub fn describe_lists(&self, record: &AuditRecord) -> Vec<String> {
         let sentence = |Evidence { registry, listed, version, list_date, file, file_sha256, .. }: &Evidence| {
             let source = match file_sha256.as_str() {
                 "" => String::new(),
-                sha256 => format!(" It was loaded from the file {} with SHA-256 {sha256}.", self.text(file)),
+                sha256 => format!(" It was loaded from the file {} with SHA-256 {sha256}.", self.redact(file)),
             };
             let dated = if list_date.is_empty() { String::new() } else { format!(", dated {list_date},") };
             format!(
@@ -131,17 +135,20 @@ impl Writer<'_> {
                 if *listed { "had" } else { "did not have" }
             )
         };
-        record.evidence.iter().filter(|it| it.version > 0).map(sentence).collect()
+        record.evidence.iter().filter(|list| list.version > 0).map(sentence).collect()
     }
 
-    /// The stored verdict of a call.
-    pub fn at_call(&self, call: &AuditRecord) -> String {
+    /// Describes the stored verdict of a call.
+    pub fn describe_call_verdict(&self, call: &AuditRecord) -> String {
         match detail(call, VERDICT) {
             verdict @ ("CLEAR" | "LISTED" | "UNKNOWN") => {
-                format!("At the time of the call, the number was {}.", self.verdict(call, verdict, detail(call, CAUSE)))
+                format!(
+                    "At the time of the call, the number was {}.",
+                    self.describe_verdict(call, verdict, detail(call, CAUSE))
+                )
             }
             _ => {
-                let doubt = Doubt::parse(detail(call, CAUSE)).unwrap_or(Doubt::NotRecorded);
+                let doubt = UndeterminedCause::parse(detail(call, CAUSE)).unwrap_or(UndeterminedCause::NotRecorded);
                 format!(
                     "The number's status at the time of the call cannot be determined, because {}.",
                     doubt.explanation()
@@ -150,81 +157,88 @@ impl Writer<'_> {
         }
     }
 
-    /// What the dialer reported.
-    pub fn reported(&self, call: &AuditRecord) -> String {
-        let own = [("call ID", call.call_id.as_str()), ("brand", &call.brand), ("campaign", &call.campaign)];
-        let fields = own.into_iter().chain(CALL_FIELDS.map(|(name, label)| (label, detail(call, name))));
-        let shown = |(label, text): (&str, &str)| {
-            format!("{label}: {}", if label == "caller ID" { text.into() } else { self.text(text) })
+    /// Describes when a call was reported, and with which fields.
+    pub fn describe_report(&self, call: &AuditRecord) -> String {
+        let common = [("call ID", call.call_id.as_str()), ("brand", &call.brand), ("campaign", &call.campaign)];
+        let fields = common.into_iter().chain(CALL_FIELDS.map(|(name, label)| (label, detail(call, name))));
+        let format_field = |(label, text): (&str, &str)| {
+            format!("{label}: {}", if label == "caller ID" { text.into() } else { self.redact(text) })
         };
-        let fields: Vec<String> = fields.filter(|(_, text)| !text.is_empty()).map(shown).collect();
-        let with = if fields.is_empty() { String::new() } else { format!(", with {}", fields.join("; ")) };
-        format!("The call was reported on {}{with}.", self.time_in(call, REPORTED_AT).unwrap_or_default())
+        let fields: Vec<String> = fields.filter(|(_, text)| !text.is_empty()).map(format_field).collect();
+        let field_list = if fields.is_empty() { String::new() } else { format!(", with {}", fields.join("; ")) };
+        format!("The call was reported on {}{field_list}.", self.detail_time(call, REPORTED_AT).unwrap_or_default())
     }
 
-    /// A check or a change, without its time.
-    pub fn event(&self, record: &AuditRecord) -> String {
+    /// Describes a check or a change, without its time.
+    pub fn describe_event(&self, record: &AuditRecord) -> String {
         let by = |name: &str| {
             Some(detail(record, name))
-                .filter(|it| !it.is_empty())
-                .map_or(String::new(), |it| format!(" by {}", self.text(it)))
+                .filter(|value| !value.is_empty())
+                .map_or(String::new(), |value| format!(" by {}", self.redact(value)))
         };
         let until =
-            |name| self.time_in(record, name).map_or(String::new(), |time| format!(" It was valid until {time}."));
-        let why = || {
+            |name| self.detail_time(record, name).map_or(String::new(), |time| format!(" It was valid until {time}."));
+        let given_reason = || {
             Some(detail(record, "reason"))
-                .filter(|it| !it.is_empty())
-                .map_or(String::new(), |it| format!(" The reason given: {}.", self.text(it)))
+                .filter(|value| !value.is_empty())
+                .map_or(String::new(), |value| format!(" The reason given: {}.", self.redact(value)))
         };
         match record.event.as_str() {
             "check" => {
-                let how = match record.call_id.strip_prefix(SCRUB) {
+                let action = match record.call_id.strip_prefix(SCRUB_ID_PREFIX) {
                     Some(_) => format!("scrubbed in a lead file ({})", record.call_id),
                     None if record.call_id.is_empty() => "checked".into(),
-                    None => format!("checked (call ID {})", self.text(&record.call_id)),
+                    None => format!("checked (call ID {})", self.redact(&record.call_id)),
                 };
-                let verdict = self.verdict(record, &record.verdict, &record.unknown_cause);
+                let verdict = self.describe_verdict(record, &record.verdict, &record.unknown_cause);
                 let scope: String = [("brand", &record.brand), ("campaign", &record.campaign)]
                     .iter()
                     .filter(|(_, name)| !name.is_empty())
-                    .map(|(kind, name)| format!(" for the {kind} {}", self.text(name)))
+                    .map(|(kind, name)| format!(" for the {kind} {}", self.redact(name)))
                     .collect();
                 format!(
-                    "The number was {how}{scope}. The result was {verdict}.{}{}",
-                    until(words::VALID_UNTIL),
-                    self.policy_of_check(record)
+                    "The number was {action}{scope}. The result was {verdict}.{}{}",
+                    until(convert::VALID_UNTIL),
+                    self.describe_check_policy(record)
                 )
             }
-            words::SUPPRESSED => {
-                let whose = if detail(record, "origin") == "company" {
+            convert::OPT_OUT_ADDED => {
+                let origin = if detail(record, "origin") == "company" {
                     "at the company's own decision"
                 } else {
                     "at the consumer's request"
                 };
                 let scope = match detail(record, "scope") {
                     "tenant" => "all calls".into(),
-                    scope => format!("the {}", self.text(scope)),
+                    scope => format!("the {}", self.redact(scope)),
                 };
-                let time = |name| detail(record, name).parse().ok().map(words::millis);
+                let time = |name| detail(record, name).parse().ok().map(convert::millis);
                 let requested =
                     time("requested_at").map(|ms| format!(" The consumer had asked on {}.", self.request_time(ms)));
-                let added = restored_from(detail(record, "added_at"), super::time_of(record));
+                let added = original_added_ms(detail(record, "added_at"), super::record_time_ms(record));
                 let added = added.map(|ms| format!(" It was imported or restored, and dates from {}.", self.time(ms)));
                 let dates =
                     format!("{}{}{}", requested.unwrap_or_default(), added.unwrap_or_default(), until("expires_at"));
-                format!("The number was added to the internal DNC list{}, {whose}, for {scope}.{dates}", by("added_by"))
+                format!(
+                    "The number was added to the internal DNC list{}, {origin}, for {scope}.{dates}",
+                    by("added_by")
+                )
             }
-            words::RELEASED => format!("An entry was removed from the internal DNC list{}.{}", by("removed_by"), why()),
-            words::GRANTED => {
-                let (basis, since) = (basis(detail(record, "ground")), detail(record, "since"));
-                let proof = Some(detail(record, "proof_sha256")).filter(|it| !it.is_empty());
-                let proof = proof.map_or(String::new(), |it| format!(" Its proof has the SHA-256 {it}."));
+            convert::OPT_OUT_REMOVED => {
+                format!("An entry was removed from the internal DNC list{}.{}", by("removed_by"), given_reason())
+            }
+            convert::EXEMPTION_GRANTED => {
+                let (basis, since) = (describe_basis(detail(record, "ground")), detail(record, "since"));
+                let proof = Some(detail(record, "proof_sha256")).filter(|value| !value.is_empty());
+                let proof = proof.map_or(String::new(), |value| format!(" Its proof has the SHA-256 {value}."));
                 let (by, until) = (by("granted_by"), until("expires_at"));
-                let brand = Some(detail(record, "limited_to_brand")).filter(|it| !it.is_empty());
-                let brand = brand.map_or(String::new(), |it| format!(" for the brand {}", self.text(it)));
+                let brand = Some(detail(record, "limited_to_brand")).filter(|value| !value.is_empty());
+                let brand = brand.map_or(String::new(), |value| format!(" for the brand {}", self.redact(value)));
                 format!("An exemption was recorded{by}: {basis}{brand}, dated {since}.{until}{proof}")
             }
-            words::ENDED => format!("An exemption was revoked or otherwise ended{}.{}", by("removed_by"), why()),
+            convert::EXEMPTION_ENDED => {
+                format!("An exemption was revoked or otherwise ended{}.{}", by("removed_by"), given_reason())
+            }
             _ => "The names and notes stored with this number were erased.".into(),
         }
     }
@@ -236,7 +250,8 @@ mod tests {
 
     #[test]
     fn other_peoples_numbers_are_withheld_from_entered_text() {
-        let writer = Writer { zone: &TimeZone::UTC, number: PhoneNumber::parse("2015550100").expect("a number") };
+        let writer =
+            SentenceWriter { zone: &TimeZone::UTC, number: PhoneNumber::parse("2015550100").expect("a number") };
         for (text, expected) in [
             ("also (201) 555-0199, her husband", "also [digits withheld], her husband"),
             ("2015550100 2015550199", "[digits withheld]"),
@@ -244,7 +259,7 @@ mod tests {
             ("asked from +1 201-555-0100 on 2026-12-01", "asked from +1 201-555-0100 on 2026-12-01"),
             ("1797000000.1234", "1797000000.1234"),
         ] {
-            assert_eq!(writer.text(text), expected);
+            assert_eq!(writer.redact(text), expected);
         }
     }
 }

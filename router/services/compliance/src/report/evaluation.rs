@@ -1,7 +1,7 @@
-//! Reads the records that the calls of some days depend on, and produces a finding for each call.
+//! Reads the audit records that a period's calls depend on, and produces a finding for each call.
 //!
-//! Calls are read first, then changes, then checks. Records of numbers that were never called are dropped by a Bloom filter. The rest
-//! is sorted by number, on disk if needed, so memory does not depend on the count of calls.
+//! Calls are read first, then changes, then checks. A Bloom filter drops the records of numbers that were never called.
+//! The rest are sorted by number, on disk if needed, so memory use does not depend on the number of calls.
 
 use std::io;
 use std::ops::RangeInclusive;
@@ -9,10 +9,10 @@ use std::sync::Arc;
 
 use dnc_audit::archive::name::BlockName;
 use dnc_audit::archive::{Log, Omissions, Scope};
-use dnc_audit::{Error, words};
+use dnc_audit::{Error, convert};
 use dnc_core::generate::mix;
 use dnc_proof::block::Block;
-use dnc_proof::entry::{Cause, Kind};
+use dnc_proof::entry::{GapCause, RecordKind};
 use fastbloom::BloomFilter;
 use jiff::Span;
 use jiff::civil::Date;
@@ -31,119 +31,128 @@ pub const RUN_LENGTH: usize = if cfg!(test) { 64 } else { 500_000 };
 const BITS_PER_NUMBER: u64 = 10;
 const MAX_FILTER_BITS: u64 = 1 << 29;
 
-/// The records of some days, ready to be matched.
-pub struct Evaluation {
+/// The records of a period, ready for matching calls with checks and opt-outs.
+pub struct PeriodEvaluation {
     times: RangeInclusive<u64>,
     reader: EventReader,
-    called: BloomFilter,
+    called_numbers: BloomFilter,
     events: Sorter<Event>,
     recording: RecordingTimeline,
-    /// The totals of the days.
+    /// The totals of the period.
     pub tally: Tally,
-    /// What the records that were read lack.
+    /// The known reasons why records may be missing.
     pub omissions: Omissions,
 }
 
 impl Compliance {
-    /// Reads a tenant's records for the calls of some days.
-    pub(super) async fn evaluation(
+    /// Reads the records needed to evaluate a tenant's calls on `days`.
+    pub(super) async fn read_period(
         &self,
         (log, behind): (&Arc<Log>, bool),
-        folder: &str,
+        dir: &str,
         days: RangeInclusive<Date>,
-    ) -> Result<Evaluation, Error> {
+    ) -> Result<PeriodEvaluation, Error> {
         let (first, last) = (*days.start(), *days.end());
-        let around =
-            |before: u16| first.saturating_sub(Span::new().days(before))..=last.saturating_add(Span::new().days(1));
-        let (calls, changes, of_calls, of_amendments) = {
-            let inventory = self.audit.archiver()?.inventory(log).await?;
-            let scope = |kind| Scope::days(folder, days.clone(), Some(kind));
-            let count = |kind| inventory.records(&scope(kind)).into_iter().map(|(_, records)| records).sum::<u64>();
-            // Earlier opt-outs are in the stored verdicts.
-            let amendments = Scope::days(folder, first..=Date::MAX, Some(Kind::Changes));
-            let [of_calls, of_amendments] =
-                [scope(Kind::Calls), amendments].map(|it| inventory.omissions(&it, log.size()));
-            (count(Kind::Calls), count(Kind::Changes), of_calls, of_amendments)
+        let padded = |days_before: u16| {
+            first.saturating_sub(Span::new().days(days_before))..=last.saturating_add(Span::new().days(1))
         };
-        let mut tally = Tally::new(days.clone(), &of_calls.gaps);
+        let (calls, changes, call_omissions, amendment_omissions) = {
+            let inventory = self.audit.archiver()?.inventory(log).await?;
+            let scope = |kind| Scope::new(dir, days.clone(), Some(kind));
+            let count =
+                |kind| inventory.records_per_day(&scope(kind)).into_iter().map(|(_, records)| records).sum::<u64>();
+            // Earlier opt-outs are in the stored verdicts.
+            let amendments = Scope::new(dir, first..=Date::MAX, Some(RecordKind::Changes));
+            let [call_omissions, amendment_omissions] =
+                [scope(RecordKind::Calls), amendments].map(|it| inventory.omissions(&it, log.size()));
+            (count(RecordKind::Calls), count(RecordKind::Changes), call_omissions, amendment_omissions)
+        };
+        let mut tally = Tally::new(days.clone(), &call_omissions.gaps);
         // A call or an opt-out is replicated before it is acknowledged, so a router's crash loses none.
-        let lacks = |it: &Omissions| {
+        let is_incomplete = |it: &Omissions| {
             behind
                 || !it.expired.is_empty()
                 || it.erased_records > 0
-                || it.gaps.iter().any(|gap| gap.cause == Cause::Lost)
+                || it.gaps.iter().any(|gap| gap.cause == GapCause::Lost)
         };
-        (tally.safety.lacks_calls, tally.safety.lacks_opt_outs) = (lacks(&of_calls), lacks(&of_amendments));
+        (tally.safe_harbor.lacks_calls, tally.safe_harbor.lacks_opt_outs) =
+            (is_incomplete(&call_omissions), is_incomplete(&amendment_omissions));
         let bits = ((calls + changes) * BITS_PER_NUMBER).clamp(1 << 12, MAX_FILTER_BITS);
-        let mut evaluation = Evaluation {
-            times: words::midnight(first)..=words::midnight(*around(0).end()) - 1,
-            reader: EventReader::new(&self.cluster.known().catalog),
-            called: BloomFilter::with_num_bits(bits as usize).hashes(3),
+        let mut evaluation = PeriodEvaluation {
+            times: convert::midnight_ms(first)..=convert::midnight_ms(*padded(0).end()) - 1,
+            reader: EventReader::new(&self.cluster.snapshot().catalog),
+            called_numbers: BloomFilter::with_num_bits(bits as usize).hashes(3),
             events: Sorter::new(Arc::clone(&self.spool_dir), RUN_LENGTH),
             recording: RecordingTimeline::default(),
             tally,
-            omissions: Omissions { behind, ..of_calls },
+            omissions: Omissions { behind, ..call_omissions },
         };
         let scopes = match calls {
-            0 => vec![(Kind::Changes, days.clone()), (Kind::Checks, days)],
-            // A second report of a call can lie across midnight. An opt-out of any age can be in force, and any later one backdated.
+            0 => vec![(RecordKind::Changes, days.clone()), (RecordKind::Checks, days)],
+            // A duplicate report of a call can fall on the other side of midnight. An opt-out of any age can be in
+            // force, and any later one can be backdated.
             _ => vec![
-                (Kind::Calls, around(1)),
-                (Kind::Changes, Date::MIN..=Date::MAX),
-                (Kind::Checks, around(WINDOW_DAYS)),
+                (RecordKind::Calls, padded(1)),
+                (RecordKind::Changes, Date::MIN..=Date::MAX),
+                (RecordKind::Checks, padded(WINDOW_DAYS)),
             ],
         };
         for (kind, days) in scopes {
-            let mut walk = self.audit.walk(log, Scope::days(folder, days, Some(kind))).await?;
-            while let Some((name, Some(block))) = walk.next().await? {
+            let mut scan = self.audit.scan(log, Scope::new(dir, days, Some(kind))).await?;
+            while let Some((name, Some(block))) = scan.next().await? {
                 evaluation =
-                    tokio::task::spawn_blocking(move || evaluation.take(&name, &block).map(|()| evaluation)).await??;
+                    tokio::task::spawn_blocking(move || evaluation.add_block(&name, &block).map(|()| evaluation))
+                        .await??;
             }
-            let mut omissions = walk.omissions().clone();
-            if kind == Kind::Changes {
+            let mut omissions = scan.omissions().clone();
+            if kind == RecordKind::Changes {
                 // A change is atomic with its record, so gaps of other years are not relevant.
                 omissions.gaps.clear();
             }
             evaluation.omissions.merge(&omissions);
         }
-        let (from_ms, until_ms) = (words::midnight(*around(WINDOW_DAYS).start()), *evaluation.times.end());
+        let (from_ms, until_ms) = (convert::midnight_ms(*padded(WINDOW_DAYS).start()), *evaluation.times.end());
         evaluation.omissions.recording_off = evaluation.recording.was_off(from_ms..=until_ms);
         Ok(evaluation)
     }
 }
 
-impl Evaluation {
-    fn take(&mut self, name: &BlockName, block: &Block) -> io::Result<()> {
-        let Self { times, reader, called, events, recording, tally, .. } = self;
-        let outcomes = events::outcomes(block);
-        tally.take(name, block, &outcomes, reader);
-        if name.shelf.kind == Kind::Changes {
-            recording.take(block, &outcomes);
+impl PeriodEvaluation {
+    fn add_block(&mut self, name: &BlockName, block: &Block) -> io::Result<()> {
+        let Self { times, reader, called_numbers, events, recording, tally, .. } = self;
+        let outcomes = events::decode_outcomes(block);
+        tally.add_block(name, block, &outcomes, reader);
+        if name.partition.kind == RecordKind::Changes {
+            recording.add_block(block, &outcomes);
         }
-        let wanted = |number: u64, at_ms: u64| match name.shelf.kind {
-            Kind::Calls if at_ms + SAME_CALL_MS < *times.start() || at_ms > times.end() + SAME_CALL_MS => false,
-            Kind::Checks => at_ms <= times.end() + SAME_CALL_MS + TOLERANCE_MS && called.contains_hash(mix(number)),
-            Kind::Changes if !times.contains(&at_ms) => called.contains_hash(mix(number)),
+        let wanted = |number: u64, at_ms: u64| match name.partition.kind {
+            RecordKind::Calls if at_ms + SAME_CALL_MS < *times.start() || at_ms > times.end() + SAME_CALL_MS => false,
+            RecordKind::Checks => {
+                at_ms <= times.end() + SAME_CALL_MS + TOLERANCE_MS && called_numbers.contains_hash(mix(number))
+            }
+            RecordKind::Changes if !times.contains(&at_ms) => called_numbers.contains_hash(mix(number)),
             // The opt-outs of the period are compared with later checks, whether their numbers were called or not.
-            Kind::Calls | Kind::Changes => {
-                called.insert_hash(mix(number));
+            RecordKind::Calls | RecordKind::Changes => {
+                called_numbers.insert_hash(mix(number));
                 true
             }
         };
         reader.read((name, block), &outcomes, wanted, |event| events.push(event))
     }
 
-    /// Counts each finding of the days and passes it to `each`, in no useful order. Dropping the future stops the work.
+    /// Counts each finding of the period and passes it to `on_finding`, in unspecified order. Dropping the future stops
+    /// the work.
     pub async fn finish<T: Send + 'static>(
         self,
         mut state: T,
-        mut each: impl FnMut(&mut T, Finding) -> io::Result<()> + Send + 'static,
+        mut on_finding: impl FnMut(&mut T, Finding) -> io::Result<()> + Send + 'static,
     ) -> Result<(Tally, T), Error> {
         let Self { times, events, mut tally, omissions, .. } = self;
-        let expired = omissions.expired.iter().filter(|(_, kind)| *kind == Kind::Checks).map(|(day, _)| *day).collect();
+        let expired =
+            omissions.expired.iter().filter(|(_, kind)| *kind == RecordKind::Checks).map(|(day, _)| *day).collect();
         let canceled = CancellationToken::new();
         let _cancel_on_drop = canceled.clone().drop_guard();
-        let matching = tokio::task::spawn_blocking(move || {
+        let task = tokio::task::spawn_blocking(move || {
             let (mut events, mut matcher) = (events.finish()?, Matcher::new(expired));
             for step in 0_u64.. {
                 if step.is_multiple_of(1 << 16) && canceled.is_cancelled() {
@@ -151,14 +160,14 @@ impl Evaluation {
                 }
                 let event = events.next()?;
                 let is_last = event.is_none();
-                match event.map(|event| matcher.take(event)) {
-                    Some(Some((at_ms, delay_ms))) if times.contains(&at_ms) => tally.clear_after_opt_out(delay_ms),
+                match event.map(|event| matcher.push(event)) {
+                    Some(Some((at_ms, delay_ms))) if times.contains(&at_ms) => tally.add_clear_after_opt_out(delay_ms),
                     Some(_) => {}
                     None => matcher.finish(),
                 }
-                for finding in matcher.findings().filter(|finding| times.contains(&finding.at_ms)) {
-                    tally.count(&finding);
-                    each(&mut state, finding)?;
+                for finding in matcher.drain_findings().filter(|finding| times.contains(&finding.at_ms)) {
+                    tally.add_finding(&finding);
+                    on_finding(&mut state, finding)?;
                 }
                 if is_last {
                     break;
@@ -166,6 +175,6 @@ impl Evaluation {
             }
             Ok((tally, state))
         });
-        matching.await?
+        task.await?
     }
 }

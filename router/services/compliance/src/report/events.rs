@@ -1,24 +1,25 @@
-//! What the evaluation of calls needs from each record, in a form that is small and sorts by number.
+//! Reduces audit records to events: the fields needed to evaluate calls, in a compact form that sorts by phone number.
 
 use dnc_audit::archive::name::{BlockName, RecordId};
-use dnc_audit::words::{self, time_of};
+use dnc_audit::convert::{self, detail_ms};
 use dnc_core::catalog::Catalog;
-use dnc_core::past::request_counts_from;
+use dnc_core::past::request_effective_ms;
 use dnc_core::registry::RegistryKind;
 use dnc_core::scope_name;
 use dnc_core::verdict::{Cause, Reason};
 use dnc_proof::block::Block;
-use dnc_proof::entry::Kind;
+use dnc_proof::entry::RecordKind;
 use dnc_proof::facts::{Fact, Outcome};
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::policy::PolicyRecord;
-use crate::calls::verdict::{CAUSE, Doubt, PENDING, UNDETERMINED, VERDICT, is_opt_out};
-use crate::calls::{REPORTED_AT, REQUIRED};
+use crate::calls::verdict::{CAUSE, PENDING_OPT_OUT, UNDETERMINED, UndeterminedCause, VERDICT, is_opt_out};
+use crate::calls::{REPORTED_AT, REQUIRED_FIELDS};
 
-/// A check so shortly after a call was before it: dialers count whole seconds, on clocks of their own.
+/// A check up to this long after a call still counts as before it, because dialers log whole seconds and use their own
+/// clocks.
 pub const TOLERANCE_MS: u64 = 2_000;
 const DAY_MS: u64 = 86_400_000;
 const REASONS: [Reason; 8] = [
@@ -47,26 +48,26 @@ pub enum EventKind {
     Check(Check),
     Call(Box<Call>),
     OptOut(Box<OptOut>),
-    Removal { id: Hashed, at_ms: u64 },
+    Removal { id: TextHash, at_ms: u64 },
 }
 
-/// A hash that stands for a text; 0 for none.
+/// The hash of a string, or 0 for an empty one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Hashed(u64);
+pub struct TextHash(u64);
 
 /// The date of the oldest federal list behind a verdict, in days since 1970.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ListDay(u32);
 
-/// A brand and a campaign, in any spelling.
+/// The hashes of a normalized brand name and campaign name.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Names(Hashed, Hashed);
+pub struct ScopeHash(TextHash, TextHash);
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Check {
     pub at_ms: u64,
-    pub call_id: Hashed,
-    pub names: Names,
+    pub call_id: TextHash,
+    pub names: ScopeHash,
     pub result: CheckResult,
     pub policy: PolicyRecord,
     pub federal_list: Option<ListDay>,
@@ -74,7 +75,7 @@ pub struct Check {
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum CheckResult {
-    /// From this time on, one of its lists or exemptions has expired.
+    /// Contains the time when the first of the check's lists or exemptions expires.
     Clear(Option<u64>),
     Listed,
     Unknown,
@@ -86,20 +87,20 @@ pub enum CheckResult {
 pub struct Call {
     pub at_ms: u64,
     pub call_id: Box<str>,
-    pub names: Names,
-    pub stored: Stored,
+    pub names: ScopeHash,
+    pub stored: StoredCall,
 }
 
-/// What was stored when a call was reported.
+/// The results that were stored when a call was reported.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Stored {
+pub struct StoredCall {
     pub verdict: StoredVerdict,
     pub federal_list: Option<ListDay>,
     pub policy: PolicyRecord,
     pub reported_ms: u64,
     /// Whether an opt-out had been requested but not entered.
     pub is_after_request: bool,
-    /// A bit for each of the [`REQUIRED`] fields that it lacks.
+    /// A bit for each of the [`REQUIRED_FIELDS`] that the call lacks.
     pub missing: u16,
 }
 
@@ -110,18 +111,18 @@ pub enum StoredVerdict {
     Listed(u8),
     /// A bit for its cause.
     Unknown(u8),
-    Undetermined(Doubt),
+    Undetermined(UndeterminedCause),
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct OptOut {
-    pub id: Hashed,
-    pub names: Names,
-    /// When it was entered into this system.
+    pub id: TextHash,
+    pub names: ScopeHash,
+    /// When the opt-out was entered into this system.
     pub entered_ms: u64,
-    /// From when it is in force, which is earlier for an imported one.
+    /// When it took effect, which is before `entered_ms` for an imported one.
     pub from_ms: u64,
-    /// From when a call comes after the consumer's request.
+    /// Calls from this time on count as made after the consumer's request.
     pub requested_ms: u64,
     pub until_ms: u64,
 }
@@ -142,9 +143,9 @@ struct BrandAndCampaign {
 
 impl Fact for BrandAndCampaign {}
 
-impl Hashed {
-    pub fn of(text: &str) -> Hashed {
-        Hashed(if text.is_empty() { 0 } else { xxh3_64(text.as_bytes()).max(1) })
+impl TextHash {
+    pub fn new(text: &str) -> TextHash {
+        TextHash(if text.is_empty() { 0 } else { xxh3_64(text.as_bytes()).max(1) })
     }
 
     pub fn is_none(self) -> bool {
@@ -158,18 +159,21 @@ impl ListDay {
     }
 }
 
-impl Names {
-    pub fn of(brand: &str, campaign: &str) -> Names {
+impl ScopeHash {
+    pub fn new(brand: &str, campaign: &str) -> ScopeHash {
         let hashed = |name: &str| {
-            Some(name).filter(|it| !it.is_empty()).and_then(scope_name::key).map_or(Hashed(0), |key| Hashed::of(&key))
+            Some(name)
+                .filter(|name| !name.is_empty())
+                .and_then(scope_name::key)
+                .map_or(TextHash(0), |key| TextHash::new(&key))
         };
-        Names(hashed(brand), hashed(campaign))
+        ScopeHash(hashed(brand), hashed(campaign))
     }
 
-    /// Whether both can be about the same call. A missing name could be any.
-    pub fn fit(self, other: Names) -> bool {
-        let fits = |one: Hashed, other: Hashed| one.is_none() || other.is_none() || one == other;
-        fits(self.0, other.0) && fits(self.1, other.1)
+    /// Whether both scopes can apply to the same call. A missing name matches any name.
+    pub fn matches(self, other: ScopeHash) -> bool {
+        let matches = |one: TextHash, other: TextHash| one.is_none() || other.is_none() || one == other;
+        matches(self.0, other.0) && matches(self.1, other.1)
     }
 }
 
@@ -184,20 +188,20 @@ impl Event {
     }
 }
 
-fn bits<'a>(names: impl Iterator<Item = &'a str>, is_set: impl Fn(&str) -> bool) -> u16 {
-    names.enumerate().map(|(at, name)| u16::from(is_set(name)) << at).sum()
+fn bitmask<'a>(names: impl Iterator<Item = &'a str>, is_set: impl Fn(&str) -> bool) -> u16 {
+    names.enumerate().map(|(index, name)| u16::from(is_set(name)) << index).sum()
 }
 
 impl StoredVerdict {
-    fn of(outcome: &Outcome) -> StoredVerdict {
+    fn from_outcome(outcome: &Outcome) -> StoredVerdict {
         let cause = outcome.detail(CAUSE);
         match outcome.detail(VERDICT) {
             "CLEAR" => Self::Clear,
-            "LISTED" => Self::Listed(bits(REASONS.map(Reason::as_str).into_iter(), |it| {
-                outcome.reasons.iter().any(|own| own == it)
+            "LISTED" => Self::Listed(bitmask(REASONS.map(Reason::as_str).into_iter(), |name| {
+                outcome.reasons.iter().any(|reason| reason == name)
             }) as u8),
-            "UNKNOWN" => Self::Unknown(bits(CAUSES.map(Cause::as_str).into_iter(), |it| it == cause) as u8),
-            _ => Self::Undetermined(Doubt::parse(cause).unwrap_or(Doubt::NotRecorded)),
+            "UNKNOWN" => Self::Unknown(bitmask(CAUSES.map(Cause::as_str).into_iter(), |name| name == cause) as u8),
+            _ => Self::Undetermined(UndeterminedCause::parse(cause).unwrap_or(UndeterminedCause::NotRecorded)),
         }
     }
 
@@ -210,19 +214,25 @@ impl StoredVerdict {
         }
     }
 
-    /// Its reasons, or its cause.
+    /// The reasons for LISTED, or the cause of an UNKNOWN or undetermined verdict.
     pub fn reasons(self) -> impl Iterator<Item = &'static str> {
-        let (reasons, causes, doubt) = match self {
+        let (reasons, causes, undetermined) = match self {
             Self::Clear => (0, 0, None),
             Self::Listed(bits) => (bits, 0, None),
             Self::Unknown(bits) => (0, bits, None),
-            Self::Undetermined(doubt) => (0, 0, Some(doubt.as_str())),
+            Self::Undetermined(undetermined) => (0, 0, Some(undetermined.as_str())),
         };
-        let reasons =
-            REASONS.into_iter().enumerate().filter(move |(at, _)| reasons >> at & 1 == 1).map(|(_, it)| it.as_str());
-        let causes =
-            CAUSES.into_iter().enumerate().filter(move |(at, _)| causes >> at & 1 == 1).map(|(_, it)| it.as_str());
-        reasons.chain(causes).chain(doubt)
+        let reasons = REASONS
+            .into_iter()
+            .enumerate()
+            .filter(move |(index, _)| reasons >> index & 1 == 1)
+            .map(|(_, it)| it.as_str());
+        let causes = CAUSES
+            .into_iter()
+            .enumerate()
+            .filter(move |(index, _)| causes >> index & 1 == 1)
+            .map(|(_, it)| it.as_str());
+        reasons.chain(causes).chain(undetermined)
     }
 
     pub fn is_opted_out(self) -> bool {
@@ -244,13 +254,13 @@ impl EventReader {
         self.federal.iter().any(|name| name == registry)
     }
 
-    /// Passes on the events of a block's records that are `wanted` by their number and time.
+    /// Calls `on_event` for each of a block's records whose number and time `wanted` accepts.
     pub fn read<E>(
         &self,
         (name, block): (&BlockName, &Block),
         outcomes: &[Outcome],
         mut wanted: impl FnMut(u64, u64) -> bool,
-        mut each: impl FnMut(Event) -> Result<(), E>,
+        mut on_event: impl FnMut(Event) -> Result<(), E>,
     ) -> Result<(), E> {
         let records = block.records();
         let (mut names, mut results, mut stored) =
@@ -258,57 +268,66 @@ impl EventReader {
         for head in records.heads() {
             let at_ms = head.at_ms;
             for row in head.rows {
-                let (number, at) = records.row(row);
+                let (number, index) = records.row(row);
                 // An erased record has no number.
                 if number == 0 || !wanted(number, at_ms) {
                     continue;
                 }
                 let names = *names[head.context].get_or_insert_with(|| {
                     let context = BrandAndCampaign::decode(&records.contexts()[head.context]).unwrap_or_default();
-                    Names::of(&context.brand, &context.campaign)
+                    ScopeHash::new(&context.brand, &context.campaign)
                 });
-                let outcome = &outcomes[at];
-                let kind = match (name.shelf.kind, outcome.event.as_str()) {
-                    (Kind::Checks, _) => {
-                        let read = || (CheckResult::of(outcome), PolicyRecord::of(outcome), self.federal_list(outcome));
-                        let (result, policy, federal_list) = *results[at].get_or_insert_with(read);
+                let outcome = &outcomes[index];
+                let kind = match (name.partition.kind, outcome.event.as_str()) {
+                    (RecordKind::Checks, _) => {
+                        let read = || {
+                            (
+                                CheckResult::from_outcome(outcome),
+                                PolicyRecord::from_outcome(outcome),
+                                self.federal_list(outcome),
+                            )
+                        };
+                        let (result, policy, federal_list) = *results[index].get_or_insert_with(read);
                         EventKind::Check(Check {
                             at_ms,
-                            call_id: Hashed::of(head.id),
+                            call_id: TextHash::new(head.id),
                             names,
                             result,
                             policy,
                             federal_list,
                         })
                     }
-                    (Kind::Calls, _) => {
-                        let stored = *stored[at].get_or_insert_with(|| Stored::of(outcome, self.federal_list(outcome)));
+                    (RecordKind::Calls, _) => {
+                        let stored = *stored[index]
+                            .get_or_insert_with(|| StoredCall::from_outcome(outcome, self.federal_list(outcome)));
                         EventKind::Call(Box::new(Call { at_ms, call_id: head.id.into(), names, stored }))
                     }
-                    (Kind::Changes, words::SUPPRESSED) => {
-                        EventKind::OptOut(Box::new(OptOut::of(head.id, at_ms, outcome)))
+                    (RecordKind::Changes, convert::OPT_OUT_ADDED) => {
+                        EventKind::OptOut(Box::new(OptOut::from_outcome(head.id, at_ms, outcome)))
                     }
-                    (Kind::Changes, words::RELEASED) => EventKind::Removal { id: Hashed::of(head.id), at_ms },
-                    (Kind::Changes, _) => continue,
+                    (RecordKind::Changes, convert::OPT_OUT_REMOVED) => {
+                        EventKind::Removal { id: TextHash::new(head.id), at_ms }
+                    }
+                    (RecordKind::Changes, _) => continue,
                 };
-                each(Event::new(number, RecordId(name.index, row), kind))?;
+                on_event(Event::new(number, RecordId(name.index, row), kind))?;
             }
         }
         Ok(())
     }
 
     fn federal_list(&self, outcome: &Outcome) -> Option<ListDay> {
-        let dates = lists(outcome).filter(|(registry, ..)| self.is_federal(registry)).map(|(_, date, _)| date);
-        dates.min().map(|date| ListDay((words::midnight(date) / DAY_MS) as u32))
+        let dates = list_versions(outcome).filter(|(registry, ..)| self.is_federal(registry)).map(|(_, date, _)| date);
+        dates.min().map(|date| ListDay((convert::midnight_ms(date) / DAY_MS) as u32))
     }
 }
 
 impl CheckResult {
-    fn of(outcome: &Outcome) -> CheckResult {
+    fn from_outcome(outcome: &Outcome) -> CheckResult {
         match outcome.verdict.as_str() {
-            "CLEAR" => CheckResult::Clear(time_of(outcome, words::VALID_UNTIL)),
+            "CLEAR" => CheckResult::Clear(detail_ms(outcome, convert::VALID_UNTIL)),
             "LISTED" => CheckResult::Listed,
-            _ if [Cause::OutsideHours, Cause::NoConsent].iter().any(|it| it.as_str() == outcome.cause) => {
+            _ if [Cause::OutsideHours, Cause::NoConsent].iter().any(|cause| cause.as_str() == outcome.cause) => {
                 CheckResult::Withheld
             }
             _ => CheckResult::Unknown,
@@ -316,58 +335,58 @@ impl CheckResult {
     }
 }
 
-impl Stored {
-    fn of(outcome: &Outcome, federal_list: Option<ListDay>) -> Stored {
-        let missing = outcome.detail(words::MISSING_FIELDS);
-        Stored {
-            verdict: StoredVerdict::of(outcome),
+impl StoredCall {
+    fn from_outcome(outcome: &Outcome, federal_list: Option<ListDay>) -> StoredCall {
+        let missing = outcome.detail(convert::MISSING_FIELDS);
+        StoredCall {
+            verdict: StoredVerdict::from_outcome(outcome),
             federal_list,
-            policy: PolicyRecord::of(outcome),
-            reported_ms: time_of(outcome, REPORTED_AT).unwrap_or(0),
-            is_after_request: !outcome.detail(PENDING).is_empty(),
-            missing: bits(REQUIRED.into_iter(), |field| {
-                missing.is_empty() || missing.split(", ").any(|it| it == field)
+            policy: PolicyRecord::from_outcome(outcome),
+            reported_ms: detail_ms(outcome, REPORTED_AT).unwrap_or(0),
+            is_after_request: !outcome.detail(PENDING_OPT_OUT).is_empty(),
+            missing: bitmask(REQUIRED_FIELDS.into_iter(), |field| {
+                missing.is_empty() || missing.split(", ").any(|name| name == field)
             }),
         }
     }
 }
 
 impl OptOut {
-    fn of(id: &str, entered_ms: u64, outcome: &Outcome) -> OptOut {
-        let from_ms = time_of(outcome, "added_at").unwrap_or(entered_ms).min(entered_ms);
+    fn from_outcome(id: &str, entered_ms: u64, outcome: &Outcome) -> OptOut {
+        let from_ms = detail_ms(outcome, "added_at").unwrap_or(entered_ms).min(entered_ms);
         OptOut {
-            id: Hashed::of(id),
+            id: TextHash::new(id),
             names: match outcome.detail("scope").split_once(' ') {
-                Some(("brand", name)) => Names::of(name, ""),
-                Some(("campaign", name)) => Names::of("", name),
-                _ => Names::default(),
+                Some(("brand", name)) => ScopeHash::new(name, ""),
+                Some(("campaign", name)) => ScopeHash::new("", name),
+                _ => ScopeHash::default(),
             },
             entered_ms,
             from_ms,
-            requested_ms: time_of(outcome, "requested_at").map_or(from_ms, request_counts_from).min(from_ms),
-            until_ms: time_of(outcome, "expires_at").unwrap_or(u64::MAX),
+            requested_ms: detail_ms(outcome, "requested_at").map_or(from_ms, request_effective_ms).min(from_ms),
+            until_ms: detail_ms(outcome, "expires_at").unwrap_or(u64::MAX),
         }
     }
 }
 
 /// The outcomes of a block. Those of erased records are empty.
-pub fn outcomes(block: &Block) -> Vec<Outcome> {
+pub fn decode_outcomes(block: &Block) -> Vec<Outcome> {
     block.records().outcomes().iter().map(|text| Outcome::decode(text).unwrap_or_default()).collect()
 }
 
 /// The time and the outcome of each record of a block.
-pub fn timed<'a>(block: &'a Block, outcomes: &'a [Outcome]) -> impl Iterator<Item = (u64, &'a Outcome)> {
+pub fn timed_outcomes<'a>(block: &'a Block, outcomes: &'a [Outcome]) -> impl Iterator<Item = (u64, &'a Outcome)> {
     let records = block.records();
     records.heads().flat_map(move |head| head.rows.map(move |row| (head.at_ms, &outcomes[records.row(row).1])))
 }
 
 /// The original time of an opt-out that was restored or imported from an export at `entered_ms`.
-pub fn restored_from(added_at: &str, entered_ms: u64) -> Option<u64> {
-    added_at.parse().ok().map(words::millis).filter(|added_ms| added_ms + 60_000 < entered_ms)
+pub fn original_added_ms(added_at: &str, entered_ms: u64) -> Option<u64> {
+    added_at.parse().ok().map(convert::millis).filter(|added_ms| added_ms + 60_000 < entered_ms)
 }
 
 /// The lists of a verdict: registry, date and version.
-pub fn lists(outcome: &Outcome) -> impl Iterator<Item = (&str, Date, u64)> {
+pub fn list_versions(outcome: &Outcome) -> impl Iterator<Item = (&str, Date, u64)> {
     outcome
         .evidence
         .iter()

@@ -9,8 +9,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeSet, VecDeque};
 
 use dnc_audit::archive::name::RecordId;
-use dnc_audit::words::{self, moment};
-use dnc_core::failure::Invalid;
+use dnc_audit::convert::{self, timestamp};
+use dnc_core::failure::InvalidField;
 use dnc_core::policy::Compliance;
 use dnc_core::registry::MAX_LIST_AGE_DAYS;
 use dnc_proto::v1;
@@ -18,9 +18,9 @@ use jiff::Span;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
-use super::events::{Call, Check, CheckResult, Event, EventKind, Hashed, OptOut, StoredVerdict, TOLERANCE_MS};
+use super::events::{Call, Check, CheckResult, Event, EventKind, OptOut, StoredVerdict, TOLERANCE_MS, TextHash};
 use super::policy::PolicyFinding;
-use crate::calls::verdict::Doubt;
+use crate::calls::verdict::UndeterminedCause;
 
 /// How long a check can count: 16 CFR 310.4(b)(3)(iv).
 pub const WINDOW_DAYS: u16 = 31;
@@ -28,8 +28,8 @@ pub const WINDOW_MS: u64 = WINDOW_DAYS as u64 * 86_400_000;
 /// Two reports of a call differ by less than this if only one of them has milliseconds.
 pub const SAME_CALL_MS: u64 = 1_000;
 /// A check without the call's ID was made for that call if it is at most this much earlier.
-const FOR_CALL_MS: u64 = 3_600_000;
-/// The most checks of one number, and the most calls to it within a second, that are kept in memory.
+const MAX_CHECK_LEAD_MS: u64 = 3_600_000;
+/// Limits the checks of one number, and the calls to it within a second, that are kept in memory.
 const MAX_RECENT: usize = 10_000;
 
 /// A type of violation.
@@ -45,10 +45,10 @@ pub enum ViolationKind {
     NoConsent,
 }
 
-/// The calls that a list has.
+/// Selects which calls to list or export.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Selection {
-    /// Violations.
+    /// Calls that are violations.
     Violations,
     /// Calls that cannot be determined.
     Undetermined,
@@ -57,16 +57,14 @@ pub enum Selection {
 }
 
 impl Selection {
-    /// The selection of a request's flags.
-    pub fn of(undetermined: bool, policy_warnings: bool) -> Result<Self, Invalid> {
+    /// Converts a request's flags, which are mutually exclusive.
+    pub fn from_flags(undetermined: bool, policy_warnings: bool) -> Result<Self, InvalidField> {
         match (undetermined, policy_warnings) {
             (false, false) => Ok(Self::Violations),
             (true, false) => Ok(Self::Undetermined),
             (false, true) => Ok(Self::PolicyWarnings),
-            (true, true) => {
-                Err(Invalid::new("policy_warnings", "cannot be combined with undetermined")
-                    .with_code("conflicting_fields"))
-            }
+            (true, true) => Err(InvalidField::new("policy_warnings", "cannot be combined with undetermined")
+                .with_code("conflicting_fields")),
         }
     }
 }
@@ -75,7 +73,7 @@ impl Selection {
 pub enum Conclusion {
     Compliant,
     Violation(ViolationKind),
-    Undetermined(Doubt),
+    Undetermined(UndeterminedCause),
 }
 
 /// A call's relation to the opt-outs of its number.
@@ -106,18 +104,18 @@ pub struct Finding {
     pub missing: u16,
 }
 
-/// Takes events in their order, and returns findings.
+/// Consumes events in sorted order, and produces a finding for each call.
 #[derive(Default)]
 pub struct Matcher {
     /// The days whose checks have expired.
     expired: BTreeSet<Date>,
     number: u64,
     opt_outs: Vec<(RecordId, OptOut)>,
-    removals: Vec<(Hashed, u64)>,
+    removals: Vec<(TextHash, u64)>,
     checks: VecDeque<(RecordId, Check)>,
     /// Findings that a second report of the same call could still replace.
     recent: VecDeque<Finding>,
-    done: Vec<Finding>,
+    finished: Vec<Finding>,
 }
 
 impl ViolationKind {
@@ -171,8 +169,9 @@ impl Matcher {
         Matcher { expired, ..Matcher::default() }
     }
 
-    /// Takes the next event. For a CLEAR check while an opt-out was in force, returns the check's time and how long after the entry it was.
-    pub fn take(&mut self, Event { number, record, kind, .. }: Event) -> Option<(u64, u64)> {
+    /// Processes the next event. For a CLEAR check while an opt-out was in force, returns the check's time and the
+    /// milliseconds since the opt-out was entered.
+    pub fn push(&mut self, Event { number, record, kind, .. }: Event) -> Option<(u64, u64)> {
         if number != self.number {
             self.finish();
             self.number = number;
@@ -180,69 +179,77 @@ impl Matcher {
         match kind {
             EventKind::OptOut(opt_out) => self.opt_outs.push((record, *opt_out)),
             EventKind::Removal { id, at_ms } => self.removals.push((id, at_ms)),
-            EventKind::Call(call) => self.add(self.finding(record, *call)),
+            EventKind::Call(call) => self.add_finding(self.evaluate_call(record, *call)),
             EventKind::Check(check) => {
                 self.checks.drain(..self.checks.len().saturating_sub(MAX_RECENT - 1));
                 self.checks.push_back((record, check));
-                let opt_outs =
-                    self.opt_outs.iter().map(|(_, it)| it).filter(|_| matches!(check.result, CheckResult::Clear(_)));
-                let ignored = opt_outs.filter(|it| {
-                    it.names.fit(check.names) && it.entered_ms <= check.at_ms && self.lasts(it, check.at_ms)
+                let opt_outs = self
+                    .opt_outs
+                    .iter()
+                    .map(|(_, opt_out)| opt_out)
+                    .filter(|_| matches!(check.result, CheckResult::Clear(_)));
+                let ignored = opt_outs.filter(|opt_out| {
+                    opt_out.names.matches(check.names)
+                        && opt_out.entered_ms <= check.at_ms
+                        && self.has_not_ended(opt_out, check.at_ms)
                 });
-                return ignored.map(|it| (check.at_ms, check.at_ms - it.entered_ms)).max();
+                return ignored.map(|opt_out| (check.at_ms, check.at_ms - opt_out.entered_ms)).max();
             }
         }
         None
     }
 
-    /// Ends the current number.
+    /// Finalizes the findings of the current number.
     pub fn finish(&mut self) {
-        self.done.extend(self.recent.drain(..));
+        self.finished.extend(self.recent.drain(..));
         self.opt_outs.clear();
         self.removals.clear();
         self.checks.clear();
     }
 
-    /// The findings that are final.
-    pub fn findings(&mut self) -> impl Iterator<Item = Finding> {
-        self.done.drain(..)
+    /// Removes and returns the findings that are final.
+    pub fn drain_findings(&mut self) -> impl Iterator<Item = Finding> {
+        self.finished.drain(..)
     }
 
-    /// Of two reports of a call, the first one with a verdict counts.
-    fn add(&mut self, finding: Finding) {
+    /// If a call was reported twice, keeps the first report that has a verdict.
+    fn add_finding(&mut self, finding: Finding) {
         while self.recent.len() >= MAX_RECENT
-            || self.recent.front().is_some_and(|it| it.at_ms + SAME_CALL_MS <= finding.at_ms)
+            || self.recent.front().is_some_and(|candidate| candidate.at_ms + SAME_CALL_MS <= finding.at_ms)
         {
-            self.done.extend(self.recent.pop_front());
+            self.finished.extend(self.recent.pop_front());
         }
-        let rank = |it: &Finding| (matches!(it.verdict, StoredVerdict::Undetermined(_)), it.record);
-        match self.recent.iter_mut().find(|it| it.call_id == finding.call_id) {
+        let rank =
+            |candidate: &Finding| (matches!(candidate.verdict, StoredVerdict::Undetermined(_)), candidate.record);
+        match self.recent.iter_mut().find(|candidate| candidate.call_id == finding.call_id) {
             Some(same) if rank(&finding) < rank(same) => *same = finding,
             Some(_) => {}
             None => self.recent.push_back(finding),
         }
     }
 
-    fn lasts(&self, opt_out: &OptOut, at_ms: u64) -> bool {
+    fn has_not_ended(&self, opt_out: &OptOut, at_ms: u64) -> bool {
         at_ms < opt_out.until_ms
             && !self.removals.iter().any(|(id, removed_ms)| *id == opt_out.id && *removed_ms <= at_ms)
     }
 
-    fn finding(&self, record: RecordId, call: Call) -> Finding {
-        let (check, (opt_out, amendment)) = (self.check_of(&call), self.opt_out_of(&call));
-        let (day, verdict) = (words::day(call.at_ms), call.stored.verdict);
+    fn evaluate_call(&self, record: RecordId, call: Call) -> Finding {
+        let (check, (opt_out, amendment)) = (self.find_check(&call), self.opt_out_status(&call));
+        let (day, verdict) = (convert::utc_date(call.at_ms), call.stored.verdict);
         let has_expired_checks =
             || self.expired.range(day.saturating_sub(Span::new().days(WINDOW_DAYS))..=day).next().is_some();
         let clear_check = check.filter(|(_, check)| matches!(check.result, CheckResult::Clear(_)));
         let federal_lists = [call.stored.federal_list, clear_check.and_then(|(_, check)| check.federal_list)];
         let federal_age_days = federal_lists.into_iter().flatten().min().map(|list| list.age_days(call.at_ms));
-        // Before the history, checks may not have been recorded either.
-        let may_lack_check = || verdict == StoredVerdict::Undetermined(Doubt::BeforeHistory) || has_expired_checks();
-        let is_for_call = |it: &Check| {
-            it.at_ms + FOR_CALL_MS >= call.at_ms || (!it.call_id.is_none() && it.call_id == Hashed::of(&call.call_id))
+        // If the call predates the cluster's history, checks may not have been recorded yet either.
+        let may_lack_check =
+            || verdict == StoredVerdict::Undetermined(UndeterminedCause::BeforeHistory) || has_expired_checks();
+        let is_for_call = |check: &Check| {
+            check.at_ms + MAX_CHECK_LEAD_MS >= call.at_ms
+                || (!check.call_id.is_none() && check.call_id == TextHash::new(&call.call_id))
         };
         let own_check = check.map(|(_, check)| check).filter(is_for_call);
-        let policy = call.stored.policy.finding(call.at_ms, own_check.map(|it| it.policy).unwrap_or_default());
+        let policy = call.stored.policy.finding(call.at_ms, own_check.map(|check| check.policy).unwrap_or_default());
         let [enforces_hours, enforces_consent] = call.stored.policy.enforced();
         let violation = match (check.map(|(_, check)| check.result), verdict) {
             (None, _) if !may_lack_check() => Some(ViolationKind::Unchecked),
@@ -261,8 +268,8 @@ impl Matcher {
         };
         let conclusion = match (violation, verdict) {
             (Some(kind), _) => Conclusion::Violation(kind),
-            (None, StoredVerdict::Undetermined(doubt)) => Conclusion::Undetermined(doubt),
-            (None, _) if check.is_none() => Conclusion::Undetermined(Doubt::ChecksExpired),
+            (None, StoredVerdict::Undetermined(cause)) => Conclusion::Undetermined(cause),
+            (None, _) if check.is_none() => Conclusion::Undetermined(UndeterminedCause::ChecksExpired),
             (None, _) => Conclusion::Compliant,
         };
         let (check, missing) = (check.map(|(record, _)| record), call.stored.missing);
@@ -282,14 +289,15 @@ impl Matcher {
         }
     }
 
-    /// The check that counts. The call's own does not if another found the number LISTED between it and the call.
-    fn check_of(&self, call: &Call) -> Option<(RecordId, Check)> {
-        let id = Hashed::of(&call.call_id);
+    /// Finds the check that applies to a call. The check with the call's ID wins, unless another one returned LISTED
+    /// between it and the call.
+    fn find_check(&self, call: &Call) -> Option<(RecordId, Check)> {
+        let id = TextHash::new(&call.call_id);
         let rank = |(record, check): &(RecordId, Check)| (check.at_ms.abs_diff(call.at_ms), Reverse(*record));
-        let nearer = |known: Option<(RecordId, Check)>, new| known.into_iter().chain([new]).min_by_key(rank);
+        let nearer = |best: Option<(RecordId, Check)>, new| best.into_iter().chain([new]).min_by_key(rank);
         let (mut own, mut other, mut before) = (None, None, None);
         let in_window = self.checks.iter().rev().take_while(|(_, check)| call.at_ms <= check.at_ms + WINDOW_MS);
-        for &(record, check) in in_window.filter(|(_, check)| check.names.fit(call.names)) {
+        for &(record, check) in in_window.filter(|(_, check)| check.names.matches(call.names)) {
             debug_assert!(check.at_ms <= call.at_ms + TOLERANCE_MS);
             let (has_both_ids, is_before) = (!id.is_none() && !check.call_id.is_none(), check.at_ms <= call.at_ms);
             let is_own = has_both_ids && check.call_id == id;
@@ -305,21 +313,25 @@ impl Matcher {
             }
         }
         let Some(own) = own else { return other };
-        before.filter(|(_, it)| it.result == CheckResult::Listed && it.at_ms > own.1.at_ms).or(Some(own))
+        before.filter(|(_, check)| check.result == CheckResult::Listed && check.at_ms > own.1.at_ms).or(Some(own))
     }
 
-    /// The stored status, or a stricter one that the log shows. That is an amendment if the opt-out was entered after the report.
-    fn opt_out_of(&self, call: &Call) -> (OptOutStatus, Option<(u64, RecordId)>) {
+    /// Returns the stored opt-out status, or a stricter one that the log shows. The latter is an amendment if the
+    /// opt-out was entered after the call was reported.
+    fn opt_out_status(&self, call: &Call) -> (OptOutStatus, Option<(u64, RecordId)>) {
         let stored = match call.stored {
             stored if stored.verdict.is_opted_out() => OptOutStatus::InForce,
             stored if stored.is_after_request => OptOutStatus::Requested,
             _ => OptOutStatus::None,
         };
-        let applies =
-            |it: &OptOut| it.requested_ms <= call.at_ms && it.names.fit(call.names) && self.lasts(it, call.at_ms);
-        let logged = self.opt_outs.iter().filter(|(_, it)| applies(it)).map(|(record, it)| {
-            let status = if it.from_ms <= call.at_ms { OptOutStatus::InForce } else { OptOutStatus::Requested };
-            (status, Reverse((it.entered_ms, *record)))
+        let applies = |opt_out: &OptOut| {
+            opt_out.requested_ms <= call.at_ms
+                && opt_out.names.matches(call.names)
+                && self.has_not_ended(opt_out, call.at_ms)
+        };
+        let logged = self.opt_outs.iter().filter(|(_, opt_out)| applies(opt_out)).map(|(record, opt_out)| {
+            let status = if opt_out.from_ms <= call.at_ms { OptOutStatus::InForce } else { OptOutStatus::Requested };
+            (status, Reverse((opt_out.entered_ms, *record)))
         });
         match logged.max().filter(|(status, _)| *status > stored) {
             Some((status, Reverse(entry))) => {
@@ -331,7 +343,7 @@ impl Matcher {
 }
 
 impl Finding {
-    /// Whether it belongs in a list.
+    /// Whether `selection` includes this call.
     pub fn is_in(&self, selection: Selection) -> bool {
         match selection {
             Selection::Violations => matches!(self.conclusion, Conclusion::Violation(_)),
@@ -340,8 +352,8 @@ impl Finding {
         }
     }
 
-    /// As the API shows it in a list.
-    pub fn shown(self, selection: Selection) -> v1::Violation {
+    /// Converts the finding to an item of the API's list for `selection`.
+    pub fn into_proto(self, selection: Selection) -> v1::Violation {
         let warnings = || self.policy.warnings().map(String::from).collect();
         let (kind, reasons) = match self.conclusion {
             Conclusion::Violation(kind @ (ViolationKind::OutsideHours | ViolationKind::NoConsent)) => {
@@ -349,15 +361,15 @@ impl Finding {
             }
             _ if selection == Selection::PolicyWarnings => ("policy_warning", warnings()),
             Conclusion::Violation(kind) => (kind.as_str(), self.verdict.reasons().map(String::from).collect()),
-            Conclusion::Undetermined(doubt) => ("undetermined", vec![doubt.as_str().into()]),
+            Conclusion::Undetermined(cause) => ("undetermined", vec![cause.as_str().into()]),
             Conclusion::Compliant => ("", Vec::new()),
         };
         let (amended_at, amendment_record) =
-            self.amendment.map(|(ms, record)| (moment(ms).to_string(), record.to_string())).unwrap_or_default();
+            self.amendment.map(|(ms, record)| (timestamp(ms).to_string(), record.to_string())).unwrap_or_default();
         v1::Violation {
             kind: kind.into(),
             phone_number: format!("+{}", self.number),
-            called_at: moment(self.at_ms).to_string(),
+            called_at: timestamp(self.at_ms).to_string(),
             call_id: self.call_id.into(),
             call_record: self.record.to_string(),
             check_record: self.check.map(|record| record.to_string()).unwrap_or_default(),
@@ -373,13 +385,13 @@ impl Finding {
 mod tests {
     use super::ViolationKind::{Listed, Stale, Unchecked, Unknown};
     use super::*;
-    use crate::report::events::{Names, Stored};
+    use crate::report::events::{ScopeHash, StoredCall};
 
-    const CALLED: u64 = 40 * 86_400_000;
+    const CALLED_MS: u64 = 40 * 86_400_000;
     const CLEAR: CheckResult = CheckResult::Clear(None);
 
     fn call(at_ms: u64, call_id: &str, verdict: StoredVerdict) -> EventKind {
-        let stored = Stored {
+        let stored = StoredCall {
             verdict,
             federal_list: None,
             policy: Default::default(),
@@ -387,7 +399,7 @@ mod tests {
             is_after_request: false,
             missing: 0,
         };
-        EventKind::Call(Box::new(Call { at_ms, call_id: call_id.into(), names: Names::of("Acme", ""), stored }))
+        EventKind::Call(Box::new(Call { at_ms, call_id: call_id.into(), names: ScopeHash::new("Acme", ""), stored }))
     }
 
     fn findings(kinds: impl IntoIterator<Item = EventKind>) -> Vec<Finding> {
@@ -395,33 +407,34 @@ mod tests {
             kinds.into_iter().enumerate().map(|(row, kind)| Event::new(1, RecordId(1, row), kind)).collect();
         events.sort();
         let mut matcher = Matcher::default();
-        events.into_iter().for_each(|event| _ = matcher.take(event));
+        events.into_iter().for_each(|event| _ = matcher.push(event));
         matcher.finish();
-        matcher.findings().collect()
+        matcher.drain_findings().collect()
     }
 
-    /// The violation of the call `c` for the brand Acme. Each check has its time after the call, its call ID and its brand.
+    /// Returns the violation of the call `c` for the brand Acme. Each check is its offset from the call in
+    /// milliseconds, its call ID, its brand and its result.
     fn violation(checks: &[(i64, &str, &str, CheckResult)]) -> Option<ViolationKind> {
-        let checks = checks.iter().map(|&(after, id, brand, result)| {
+        let checks = checks.iter().map(|&(offset_ms, id, brand, result)| {
             EventKind::Check(Check {
-                at_ms: CALLED.saturating_add_signed(after),
-                call_id: Hashed::of(id),
-                names: Names::of(brand, ""),
+                at_ms: CALLED_MS.saturating_add_signed(offset_ms),
+                call_id: TextHash::new(id),
+                names: ScopeHash::new(brand, ""),
                 result,
                 policy: Default::default(),
                 federal_list: None,
             })
         });
-        match findings(checks.chain([call(CALLED, "c", StoredVerdict::Clear)]))[0].conclusion {
+        match findings(checks.chain([call(CALLED_MS, "c", StoredVerdict::Clear)]))[0].conclusion {
             Conclusion::Violation(kind) => Some(kind),
             _ => None,
         }
     }
 
     #[test]
-    fn the_nearest_fitting_check_decides() {
+    fn nearest_matching_check_decides() {
         let (window, listed) = (-31 * 86_400_000, CheckResult::Listed);
-        for (at, (checks, expected)) in [
+        for (index, (checks, expected)) in [
             (vec![], Some(Unchecked)),
             (vec![(-5, "", CLEAR)], None),
             (vec![(window, "acme", CLEAR)], None),
@@ -433,20 +446,21 @@ mod tests {
             (vec![(-9, "", listed), (-5, "", CLEAR), (9_000, "", listed)], None),
             (vec![(-5, "", listed), (900, "", CLEAR)], Some(Listed)),
             (vec![(-5, "", CheckResult::Unknown)], Some(Unknown)),
-            (vec![(-5, "", CheckResult::Clear(Some(CALLED)))], Some(Stale)),
+            (vec![(-5, "", CheckResult::Clear(Some(CALLED_MS)))], Some(Stale)),
         ]
         .into_iter()
         .enumerate()
         {
-            let checks: Vec<_> = checks.into_iter().map(|(after, brand, result)| (after, "", brand, result)).collect();
-            assert_eq!(violation(&checks), expected, "case {at}");
+            let checks: Vec<_> =
+                checks.into_iter().map(|(offset_ms, brand, result)| (offset_ms, "", brand, result)).collect();
+            assert_eq!(violation(&checks), expected, "case {index}");
         }
     }
 
     #[test]
     fn the_check_with_the_id_of_a_call_decides_unless_a_later_one_before_the_call_is_listed() {
         let listed = CheckResult::Listed;
-        for (at, (checks, expected)) in [
+        for (index, (checks, expected)) in [
             (vec![(-9_000, "c", CLEAR), (100, "", listed)], None),
             (vec![(-9_000, "c", listed), (100, "", CLEAR)], Some(Listed)),
             (vec![(-9_000, "c", listed), (-5, "d", CLEAR)], Some(Listed)),
@@ -459,21 +473,23 @@ mod tests {
         .into_iter()
         .enumerate()
         {
-            let checks: Vec<_> = checks.into_iter().map(|(after, id, result)| (after, id, "", result)).collect();
-            assert_eq!(violation(&checks), expected, "case {at}");
+            let checks: Vec<_> =
+                checks.into_iter().map(|(offset_ms, id, result)| (offset_ms, id, "", result)).collect();
+            assert_eq!(violation(&checks), expected, "case {index}");
         }
     }
 
     #[test]
-    fn a_call_that_is_reported_twice_is_one_and_keeps_its_first_verdict() {
-        let (unavailable, listed) = (StoredVerdict::Undetermined(Doubt::Unavailable), StoredVerdict::Listed(4));
-        let found = findings([
-            call(CALLED, "c", unavailable),
-            call(CALLED + 750, "c", listed),
-            call(CALLED, "c", StoredVerdict::Clear),
-            call(CALLED, "d", StoredVerdict::Clear),
-            call(CALLED + 1_750, "c", StoredVerdict::Clear),
+    fn call_reported_twice_counts_once_with_its_first_verdict() {
+        let (unavailable, listed) =
+            (StoredVerdict::Undetermined(UndeterminedCause::Unavailable), StoredVerdict::Listed(4));
+        let results = findings([
+            call(CALLED_MS, "c", unavailable),
+            call(CALLED_MS + 750, "c", listed),
+            call(CALLED_MS, "c", StoredVerdict::Clear),
+            call(CALLED_MS, "d", StoredVerdict::Clear),
+            call(CALLED_MS + 1_750, "c", StoredVerdict::Clear),
         ]);
-        assert_eq!(found.iter().map(|it| it.record.1).collect::<Vec<_>>(), [1, 3, 4]);
+        assert_eq!(results.iter().map(|it| it.record.1).collect::<Vec<_>>(), [1, 3, 4]);
     }
 }

@@ -1,5 +1,5 @@
-//! What the records say of a period. [`evaluation`] reads them as [`events`], [`findings`] decides what a violation is, [`tally`]
-//! counts, and [`page`] prints.
+//! Builds the audit section of a compliance report. [`evaluation`] reads a period's records as [`events`], [`findings`]
+//! decides which calls are violations, [`tally`] computes the totals, and [`page`] renders them.
 
 mod evaluation;
 pub mod events;
@@ -15,50 +15,52 @@ mod violations;
 use std::time::Duration;
 
 use dnc_audit::archive::Scope;
-use dnc_audit::search::CATCH_UP;
-use dnc_audit::{Error, LONG, filter, words};
+use dnc_audit::search::CATCH_UP_TIMEOUT;
+use dnc_audit::{Error, JOB_TIMEOUT, convert, filter};
 use dnc_cluster::shares::Account;
-use dnc_core::failure::Invalid;
+use dnc_core::failure::InvalidField;
 use dnc_core::ids::TenantId;
 use dnc_diagnostic::{Diagnose, reason};
-use dnc_proof::entry::{CLUSTER, Kind};
+use dnc_proof::entry::{CLUSTER, RecordKind};
 use dnc_proto::v1;
 use tokio::time::Instant;
 
 use self::findings::Selection;
 use crate::Compliance;
 
-/// Time for reading, unless more is asked for: callers of before there were records wait six seconds.
-const USUAL: Duration = Duration::from_secs(3);
+/// The default time limit for reading records. Clients that predate the audit log wait only 6 seconds for a report.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(3);
 
 // === impl Compliance ===
 
 impl Compliance {
-    /// How long the records of a report may be read.
-    pub fn report_time(seconds: u32) -> Result<Duration, Invalid> {
+    /// Validates a request's `audit_time_s`. 0 selects the default.
+    pub fn report_timeout(seconds: u32) -> Result<Duration, InvalidField> {
         match Duration::from_secs(seconds.into()) {
-            Duration::ZERO => Ok(USUAL),
-            asked if asked <= LONG => Ok(asked),
-            _ => Err(Invalid::new("audit_time_s", format!("must be at most {} seconds", LONG.as_secs()))),
+            Duration::ZERO => Ok(DEFAULT_TIMEOUT),
+            timeout if timeout <= JOB_TIMEOUT => Ok(timeout),
+            _ => Err(InvalidField::new("audit_time_s", format!("must be at most {} seconds", JOB_TIMEOUT.as_secs()))),
         }
     }
 
-    /// What the records say to a report of counts, if this router has the archive. A report does not fail by it.
+    /// Builds the audit section for `base`, a report of check counts. Returns `None` if this router has no archive. An
+    /// error becomes a note in the section, so it does not fail the report.
     pub async fn report(
         &self,
         tenant: TenantId,
-        counted: &v1::ComplianceReport,
-        limit: Duration,
+        base: &v1::ComplianceReport,
+        timeout: Duration,
     ) -> Option<v1::AuditReport> {
         self.audit.archiver().ok()?;
-        let work = self.try_report(tenant, counted, limit);
-        let made = async { self.audit.bounded(self.audit.slot(Account::Tenant(tenant))?, limit, work).await }.await;
-        Some(made.unwrap_or_else(|why| {
-            let more = if matches!(why, Error::TooSlow(_)) { "; allow more time with `audit_time_s`" } else { "" };
-            let diagnostic = reason!("audit_records_unreadable", cause = why.reason().code)
-                .message(format!("the audit records could not be read: {why}"));
+        let work = self.try_report(tenant, base, timeout);
+        let result =
+            async { self.audit.run_job(self.audit.acquire_slot(Account::Tenant(tenant))?, timeout, work).await }.await;
+        Some(result.unwrap_or_else(|error| {
+            let hint = if matches!(error, Error::TimedOut(_)) { "; allow more time with `audit_time_s`" } else { "" };
+            let diagnostic = reason!("audit_records_unreadable", cause = error.reason().code)
+                .message(format!("the audit records could not be read: {error}"));
             v1::AuditReport {
-                note: format!("{diagnostic}{more}"),
+                note: format!("{diagnostic}{hint}"),
                 diagnostic: Some(diagnostic),
                 ..v1::AuditReport::default()
             }
@@ -68,41 +70,46 @@ impl Compliance {
     async fn try_report(
         &self,
         tenant: TenantId,
-        counted: &v1::ComplianceReport,
-        limit: Duration,
+        base: &v1::ComplianceReport,
+        timeout: Duration,
     ) -> Result<v1::AuditReport, Error> {
-        let folder = words::folder(&self.cluster.known().catalog, Some(tenant))?;
-        let period = counted.period.clone().unwrap_or_default();
+        let dir = convert::archive_dir(&self.cluster.snapshot().catalog, Some(tenant))?;
+        let period = base.period.clone().unwrap_or_default();
         let (first, last) =
-            (filter::date("start_date", &period.start_date)?, filter::date("end_date", &period.end_date)?);
-        let (log, behind) = self.audit.read(&folder, "report", Instant::now() + CATCH_UP.min(limit / 2)).await?;
-        let mut evaluation = self.evaluation((&log, behind), &folder, first..=last).await?;
-        // Only the shared registries that the tenant may know of. A retired one has syncs, but no age.
-        let is_known = |registry: &str| {
-            counted.list_ages.iter().any(|list| list.registry == registry)
-                || counted.sync_history.iter().any(|sync| sync.registry == registry)
+            (filter::parse_date("start_date", &period.start_date)?, filter::parse_date("end_date", &period.end_date)?);
+        let (log, behind) =
+            self.audit.prepare_read(&dir, "report", Instant::now() + CATCH_UP_TIMEOUT.min(timeout / 2)).await?;
+        let mut evaluation = self.read_period((&log, behind), &dir, first..=last).await?;
+        // Include only the shared registries that are visible to the tenant. A retired one has syncs, but no age.
+        let is_visible = |registry: &str| {
+            base.list_ages.iter().any(|list| list.registry == registry)
+                || base.sync_history.iter().any(|sync| sync.registry == registry)
         };
-        let mut walk = self.audit.walk(&log, Scope::days(CLUSTER, first..=last, Some(Kind::Changes))).await?;
-        while let Some((_, Some(block))) = walk.next().await? {
-            for outcome in events::outcomes(&block) {
-                if is_known(outcome.detail("registry")) {
-                    evaluation.tally.change(&outcome);
+        let mut scan = self.audit.scan(&log, Scope::new(CLUSTER, first..=last, Some(RecordKind::Changes))).await?;
+        while let Some((_, Some(block))) = scan.next().await? {
+            for outcome in events::decode_outcomes(&block) {
+                if is_visible(outcome.detail("registry")) {
+                    evaluation.tally.add_change(&outcome);
                 }
             }
         }
-        evaluation.omissions.merge(walk.omissions());
-        // The records that were read reach beyond the period, and so can their gaps.
+        evaluation.omissions.merge(scan.omissions());
+        // The records that were read extend beyond the period, so their gaps can too.
         let diagnostics = evaluation.omissions.notes_with_gaps();
         let omissions = dnc_diagnostic::messages(&diagnostics);
-        let (tally, first_violations) =
-            evaluation.first(violations::PAGE as usize, Default::default(), Selection::Violations).await?;
-        let (safety, report) = (tally.safety, tally.finish());
+        let (tally, first_violations) = evaluation
+            .first_findings(violations::DEFAULT_PAGE_SIZE as usize, Default::default(), Selection::Violations)
+            .await?;
+        let (facts, report) = (tally.safe_harbor, tally.finish());
         Ok(v1::AuditReport {
-            first_violations: first_violations.into_iter().map(|it| it.shown(Selection::Violations)).collect(),
-            safe_harbor: safe_harbor::of(&report, safety, counted.total_checks),
+            first_violations: first_violations
+                .into_iter()
+                .map(|finding| finding.into_proto(Selection::Violations))
+                .collect(),
+            safe_harbor: safe_harbor::assess(&report, facts, base.total_checks),
             not_assessed: safe_harbor::NOT_ASSESSED.map(String::from).into(),
             checkpoint: log.checkpoint().to_string(),
-            generated_at: dnc_clock::time(dnc_clock::now_ms() / 1_000 * 1_000),
+            generated_at: dnc_clock::format_rfc3339(dnc_clock::now_ms() / 1_000 * 1_000),
             note: omissions.join("; "),
             omissions,
             diagnostics,

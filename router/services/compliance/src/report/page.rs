@@ -1,4 +1,4 @@
-//! A compliance report as tables, and as one page that loads nothing and prints well.
+//! Renders a compliance report as tables, and as a self-contained, printable HTML page.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,9 +7,9 @@ use dnc_core::digits::thousands;
 use dnc_proto::v1;
 
 use super::findings::ViolationKind;
-use crate::calls::verdict::Doubt;
+use crate::calls::verdict::UndeterminedCause;
 pub use crate::html::Table;
-use crate::html::{NOT_MET, Summary, UNDETERMINED, call_counts, reason};
+use crate::html::{NOT_MET, Summary, UNDETERMINED, call_counts, describe_reason};
 
 /// Terms and their meanings, under headings.
 type Legend<'a> = [(&'static str, Vec<(&'a str, String)>); 4];
@@ -26,17 +26,17 @@ struct ReportPage<'a> {
     audit: &'a v1::AuditReport,
 }
 
-/// The result in a few sentences.
+/// Summarizes the audit section of a report in a few sentences.
 pub fn summary(audit: &v1::AuditReport) -> Vec<String> {
     if !audit.complete {
         return vec![format!("Violations cannot be determined: {}.", audit.note)];
     }
-    let state = |state: &str| audit.safe_harbor.iter().filter(|it| it.state == state).count();
+    let state = |state: &str| audit.safe_harbor.iter().filter(|requirement| requirement.state == state).count();
     let calls = match audit.calls {
         0 => "No calls were reported for this period, so none were evaluated.".into(),
         calls => call_counts(calls, audit.violations, audit.undetermined),
     };
-    let harbor = format!(
+    let safe_harbor = format!(
         "Safe harbor requirements that records can show: {} met, {} not met, {} cannot be determined.",
         state("met"),
         state("not_met"),
@@ -49,39 +49,39 @@ pub fn summary(audit: &v1::AuditReport) -> Vec<String> {
         )
     });
     let omissions = audit.omissions.iter().map(|omission| format!("Incomplete: {omission}."));
-    let [late, maybe_late, unwanted, maybe_unwanted] =
+    let [outside_hours, maybe_outside_hours, no_consent, maybe_no_consent] =
         ["outside_hours", "possibly_outside_hours", "no_consent", "possibly_no_consent"]
             .map(|name| thousands(audit.policy_warnings.get(name).copied().unwrap_or(0)));
     let policies = (!audit.policy_warnings.is_empty()).then(|| {
         format!(
-            "Calls outside the calling hours: {late}, and possibly {maybe_late} more. Calls without the needed \
-             consent: {unwanted}, and possibly {maybe_unwanted} more. \"Possibly\" means that the place, the line \
+            "Calls outside the calling hours: {outside_hours}, and possibly {maybe_outside_hours} more. Calls without the needed \
+             consent: {no_consent}, and possibly {maybe_no_consent} more. \"Possibly\" means that the place, the line \
              type or the kind of call is not known. They can be listed as policy warnings."
         )
     });
-    [calls, harbor].into_iter().chain(policies).chain(amended).chain(omissions).collect()
+    [calls, safe_harbor].into_iter().chain(policies).chain(amended).chain(omissions).collect()
 }
 
-/// The tables of what the records say.
+/// Returns the non-empty tables of the audit section, or none if that section is incomplete.
 pub fn tables(audit: &v1::AuditReport) -> Vec<Table> {
-    let row = |what: &str, count: u64| vec![what.to_owned(), thousands(count)];
-    let by = |what: &str, counts: &BTreeMap<String, u64>| {
-        counts.iter().map(|(word, count)| row(&format!("{what}: {word}"), *count)).collect::<Vec<_>>()
+    let row = |label: &str, count: u64| vec![label.to_owned(), thousands(count)];
+    let breakdown = |label: &str, counts: &BTreeMap<String, u64>| {
+        counts.iter().map(|(name, count)| row(&format!("{label}: {name}"), *count)).collect::<Vec<_>>()
     };
     let opt_outs = audit.opt_outs.unwrap_or_default();
     let figures = [
         vec![row("Checks recorded", audit.checks), row("CLEAR", audit.clear), row("LISTED", audit.listed)],
-        by("LISTED", &audit.listed_by_reason),
+        breakdown("LISTED", &audit.listed_by_reason),
         vec![row("UNKNOWN", audit.unknown)],
-        by("UNKNOWN", &audit.unknown_by_cause),
+        breakdown("UNKNOWN", &audit.unknown_by_cause),
         vec![
             row("Check records erased (not included above)", audit.erased_checks),
             row("Calls reported", audit.calls),
             row("Violations", audit.violations),
         ],
-        by("Violations", &audit.violations_by_kind),
+        breakdown("Violations", &audit.violations_by_kind),
         vec![row("Calls that cannot be determined", audit.undetermined)],
-        by("Cannot be determined", &audit.undetermined_by_cause),
+        breakdown("Cannot be determined", &audit.undetermined_by_cause),
         vec![
             row("Opt-outs added to the internal DNC list", opt_outs.added),
             row("Opt-outs removed from the internal DNC list", opt_outs.removed),
@@ -90,38 +90,46 @@ pub fn tables(audit: &v1::AuditReport) -> Vec<Table> {
         vec![row("Reported calls between a request and its entry", opt_outs.calls_after_request)],
         vec![row("Longest delay until an opt-out took effect in checks, in milliseconds", opt_outs.honoured_within_ms)],
     ];
-    let safeguard = |one: &v1::Safeguard| {
-        let status = match one.state.as_str() {
+    let safeguard = |item: &v1::Safeguard| {
+        let status = match item.state.as_str() {
             "met" => "met",
             "not_met" => NOT_MET,
             _ => UNDETERMINED,
         };
-        vec![one.requirement.clone(), status.into(), one.evidence.clone()]
+        vec![item.requirement.clone(), status.into(), item.evidence.clone()]
     };
-    let violation = |one: &v1::Violation| {
-        let mut verdict = format!("{} {}", one.verdict, one.reasons.join(", ")).trim_end().to_owned();
-        if !one.amended_at.is_empty() {
-            verdict += &format!("; amended {} by record {}", one.amended_at, one.amendment_record);
+    let violation = |item: &v1::Violation| {
+        let mut verdict = format!("{} {}", item.verdict, item.reasons.join(", ")).trim_end().to_owned();
+        if !item.amended_at.is_empty() {
+            verdict += &format!("; amended {} by record {}", item.amended_at, item.amendment_record);
         }
-        [&one.called_at, &one.phone_number, &one.kind, &verdict, &one.call_id, &one.call_record, &one.check_record]
-            .map(String::clone)
-            .into()
+        [
+            &item.called_at,
+            &item.phone_number,
+            &item.kind,
+            &verdict,
+            &item.call_id,
+            &item.call_record,
+            &item.check_record,
+        ]
+        .map(String::clone)
+        .into()
     };
-    let missing = |one: &v1::MissingField| {
-        vec![one.record.replace("t_o", "t-o").replace('_', " "), one.field.clone(), thousands(one.missing)]
+    let missing = |item: &v1::MissingField| {
+        vec![item.record.replace("t_o", "t-o").replace('_', " "), item.field.clone(), thousands(item.missing)]
     };
-    let used = |one: &v1::ListUse| {
+    let list_use = |item: &v1::ListUse| {
         vec![
-            one.date.clone(),
-            one.registry.clone(),
-            one.version.to_string(),
-            one.list_date.clone(),
-            one.age_days.to_string(),
+            item.date.clone(),
+            item.registry.clone(),
+            item.version.to_string(),
+            item.list_date.clone(),
+            item.age_days.to_string(),
         ]
     };
-    let sync = |one: &v1::SyncShown| {
-        let texts = [&one.started_at, &one.registry, &one.trigger, &one.status].map(String::clone);
-        texts.into_iter().chain([one.added.to_string(), one.removed.to_string(), one.message.clone()]).collect()
+    let sync = |item: &v1::SyncShown| {
+        let texts = [&item.started_at, &item.registry, &item.trigger, &item.status].map(String::clone);
+        texts.into_iter().chain([item.added.to_string(), item.removed.to_string(), item.message.clone()]).collect()
     };
     let tables = [
         Table {
@@ -157,7 +165,7 @@ pub fn tables(audit: &v1::AuditReport) -> Vec<Table> {
         Table {
             title: "Oldest list version used for CLEAR results, by day",
             head: &["Date", "Registry", "Version", "List date", "Age (days)"],
-            rows: audit.list_ages.iter().map(used).collect(),
+            rows: audit.list_ages.iter().map(list_use).collect(),
         },
         Table {
             title: "List updates (syncs and imports)",
@@ -168,17 +176,17 @@ pub fn tables(audit: &v1::AuditReport) -> Vec<Table> {
     tables.into_iter().filter(|table| audit.complete && !table.rows.is_empty()).collect()
 }
 
-/// The page.
-pub fn page(report: &v1::ComplianceReport) -> String {
+/// Renders the report as HTML.
+pub fn render(report: &v1::ComplianceReport) -> String {
     let period = report.period.clone().unwrap_or_default();
     let company =
         if report.company_name.is_empty() { format!("tenant {}", report.tenant) } else { report.company_name.clone() };
     let title = format!("Do Not Call compliance report for {company}");
-    let absent = || v1::AuditReport {
+    let placeholder = || v1::AuditReport {
         note: "no audit log was read, so this report contains only check counts".into(),
         ..v1::AuditReport::default()
     };
-    let audit = report.audit.clone().unwrap_or_else(absent);
+    let audit = report.audit.clone().unwrap_or_else(placeholder);
     let day = |day: &v1::DayCounts| {
         [day.date.clone()].into_iter().chain([day.checks, day.clear, day.listed, day.unknown].map(thousands)).collect()
     };
@@ -188,10 +196,10 @@ pub fn page(report: &v1::ComplianceReport) -> String {
         rows: report.days.iter().map(day).collect(),
     };
     let generated = audit.generated_at.parse().unwrap_or_else(|_| dnc_clock::timestamp()).strftime("%Y-%m-%d %H:%M");
-    let has = |state: &str| audit.safe_harbor.iter().any(|it| it.state == state);
+    let has_state = |state: &str| audit.safe_harbor.iter().any(|requirement| requirement.state == state);
     let class = match () {
-        () if has("not_met") => "bad",
-        () if has("no_evidence") || !audit.complete || !audit.omissions.is_empty() => "doubt",
+        () if has_state("not_met") => "bad",
+        () if has_state("no_evidence") || !audit.complete || !audit.omissions.is_empty() => "doubt",
         () => "",
     };
     let summary = Summary { class, lines: summary(&audit) };
@@ -215,21 +223,22 @@ fn legend(audit: &v1::AuditReport) -> Legend<'_> {
         (UNDETERMINED, "The records show no failure, but are not enough to rule one out.".into()),
     ];
     let kinds = ViolationKind::ALL.map(|kind| (kind.as_str(), sentence(kind.explanation())));
-    let doubts = Doubt::ALL.map(|doubt| (doubt.as_str(), sentence(doubt.explanation())));
-    let of_checks = audit.listed_by_reason.keys().chain(audit.unknown_by_cause.keys());
-    let used: BTreeSet<&String> = of_checks.chain(audit.first_violations.iter().flat_map(|it| &it.reasons)).collect();
-    let reasons = used.into_iter().map(|name| (name.as_str(), sentence(reason(name))));
+    let causes = UndeterminedCause::ALL.map(|cause| (cause.as_str(), sentence(cause.explanation())));
+    let check_reasons = audit.listed_by_reason.keys().chain(audit.unknown_by_cause.keys());
+    let used: BTreeSet<&String> =
+        check_reasons.chain(audit.first_violations.iter().flat_map(|violation| &violation.reasons)).collect();
+    let reasons = used.into_iter().map(|name| (name.as_str(), sentence(describe_reason(name))));
     [
         ("Status of a requirement", statuses.into()),
         ("Types of violation", kinds.into()),
-        ("Why it cannot be determined whether a call was allowed", doubts.into()),
+        ("Why it cannot be determined whether a call was allowed", causes.into()),
         ("Why a number was not CLEAR", reasons.collect()),
     ]
 }
 
 fn sentence(clause: &str) -> String {
-    let mut letters = clause.chars();
-    letters.next().into_iter().flat_map(char::to_uppercase).chain(letters).chain(['.']).collect()
+    let mut chars = clause.chars();
+    chars.next().into_iter().flat_map(char::to_uppercase).chain(chars).chain(['.']).collect()
 }
 
 #[cfg(test)]
@@ -237,10 +246,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_caller_has_said_is_text_on_the_page() {
+    fn client_text_is_html_escaped() {
         let violation = v1::Violation { call_id: "<script>&".into(), ..v1::Violation::default() };
         let audit = v1::AuditReport { complete: true, first_violations: vec![violation], ..v1::AuditReport::default() };
-        let page = page(&v1::ComplianceReport { audit: Some(audit), ..v1::ComplianceReport::default() });
+        let page = render(&v1::ComplianceReport { audit: Some(audit), ..v1::ComplianceReport::default() });
         assert!(page.contains("<td>&#60;script&#62;&#38;</td>") && !page.contains("<script"), "{page}");
     }
 }

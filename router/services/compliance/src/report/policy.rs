@@ -1,17 +1,18 @@
-//! Whether a reported call was outside the calling hours or lacked consent. Pure.
+//! Decides whether a reported call was outside the calling hours or lacked consent. Pure.
 //!
-//! The result that was stored with the call counts. But dialers tell a check more than their call logs have, so a call that was
-//! reported without an address, or without its kind, takes those facts from the check that was made for it.
+//! The result that was stored with the call normally applies. But dialers send more details with a check than their
+//! call logs contain, so a call that was reported without an address or call kind takes those facts from its check.
 
-use dnc_audit::words::policy::*;
-use dnc_audit::words::time_of;
+use dnc_audit::convert::detail_ms;
+use dnc_audit::convert::policy::*;
 use dnc_core::policy::{Compliance, Consent, Mode};
 use dnc_proof::facts::Outcome;
 use serde::{Deserialize, Serialize};
 
-use super::events::Hashed;
+use super::events::TextHash;
 
-/// How long after its `until` a check still shows that the hours are over. No night is shorter.
+/// For this long after its `until`, a check still implies that the calling hours have ended. No overnight restriction
+/// is shorter.
 const NIGHT_MS: u64 = 8 * 3_600_000;
 
 /// The policy details of a check's or a call's record.
@@ -19,9 +20,9 @@ const NIGHT_MS: u64 = 8 * 3_600_000;
 pub struct PolicyRecord {
     hours: Option<PolicyResult>,
     consent: Option<PolicyResult>,
-    /// For a check: the minute at which its hours result ends.
+    /// For a check: when its hours result stops being valid, in minutes since the Unix epoch.
     changes_at: u32,
-    location: Hashed,
+    location: TextHash,
     required: u8,
     recorded: u8,
 }
@@ -41,56 +42,56 @@ pub struct PolicyFinding {
 }
 
 impl PolicyRecord {
-    pub fn of(outcome: &Outcome) -> Self {
+    pub fn from_outcome(outcome: &Outcome) -> Self {
         let result = |name, mode, stated| {
             let compliance = Compliance::ALL.iter().copied().find(|it| it.as_str() == outcome.detail(name))?;
             let is_enforced = outcome.detail(mode) == Mode::Enforce.as_str();
             Some(PolicyResult { compliance, is_enforced, is_stated: !outcome.detail(stated).is_empty() })
         };
         let level = |name| Consent::ALL.iter().position(|it| it.as_str() == outcome.detail(name)).unwrap_or(0) as u8;
-        let changes_ms = time_of(outcome, UNTIL).or_else(|| time_of(outcome, NEXT_ALLOWED));
+        let changes_ms = detail_ms(outcome, HOURS_UNTIL).or_else(|| detail_ms(outcome, NEXT_ALLOWED));
         Self {
             hours: result(HOURS, HOURS_MODE, ADDRESS_STATED),
             consent: result(CONSENT, CONSENT_MODE, KIND_STATED),
             changes_at: changes_ms.and_then(|ms| u32::try_from(ms / 60_000).ok()).unwrap_or(u32::MAX),
-            location: Hashed::of(&[outcome.detail(PLACES), outcome.detail(TIME_ZONES)].concat()),
+            location: TextHash::new(&[outcome.detail(JURISDICTIONS), outcome.detail(TIME_ZONES)].concat()),
             required: level(CONSENT_REQUIRED),
             recorded: level(CONSENT_RECORDED),
         }
     }
 
-    /// Whether the hours, and whether consent, were enforced.
+    /// Whether each policy was enforced, as `[hours, consent]`.
     pub fn enforced(self) -> [bool; 2] {
         [self.hours, self.consent].map(|result| result.is_some_and(|it| it.is_enforced))
     }
 
-    /// The results of the call with this record. `check` is the one that was made for it, or the default.
+    /// Combines this call's record with `check`, the record of its check, or the default if it had none.
     pub fn finding(self, at_ms: u64, check: Self) -> PolicyFinding {
         let changes_ms = u64::from(check.changes_at) * 60_000;
-        let hours = self.hours.map(|own| match check.hours.filter(|_| !own.is_stated).map(|it| it.compliance) {
+        let hours = self.hours.map(|stored| match check.hours.filter(|_| !stored.is_stated).map(|it| it.compliance) {
             // With the same location, only a rule or closure from after the check can make a difference.
             Some(Compliance::Met)
-                if at_ms < changes_ms && (own.compliance, self.location) != (Compliance::Broken, check.location) =>
+                if at_ms < changes_ms && (stored.compliance, self.location) != (Compliance::Broken, check.location) =>
             {
                 Compliance::Met
             }
             Some(Compliance::Met) if (changes_ms..changes_ms + NIGHT_MS).contains(&at_ms) => {
-                own.compliance.max(Compliance::Doubtful)
+                stored.compliance.max(Compliance::Doubtful)
             }
-            Some(Compliance::Broken) if at_ms < changes_ms => own.compliance.max(Compliance::Doubtful),
-            _ => own.compliance,
+            Some(Compliance::Broken) if at_ms < changes_ms => stored.compliance.max(Compliance::Doubtful),
+            _ => stored.compliance,
         });
-        let consent = self.consent.map(|own| match check.consent.filter(|_| !own.is_stated) {
+        let consent = self.consent.map(|stored| match check.consent.filter(|_| !stored.is_stated) {
             Some(_) if self.recorded >= check.required => Compliance::Met,
-            Some(_) => own.compliance.max(Compliance::Doubtful),
-            None => own.compliance,
+            Some(_) => stored.compliance.max(Compliance::Doubtful),
+            None => stored.compliance,
         });
         PolicyFinding { hours, consent }
     }
 }
 
 impl PolicyFinding {
-    /// The names of its warnings.
+    /// The names of the call's policy warnings.
     pub fn warnings(self) -> impl Iterator<Item = &'static str> {
         let name = |compliance, doubtful, broken| match compliance? {
             Compliance::Met => None,
@@ -107,7 +108,9 @@ mod tests {
     use super::*;
 
     fn record(details: &[(&str, &str)]) -> PolicyRecord {
-        PolicyRecord::of(&details.iter().fold(Outcome::of("call"), |outcome, (name, value)| outcome.with(name, value)))
+        PolicyRecord::from_outcome(
+            &details.iter().fold(Outcome::new("call"), |outcome, (name, value)| outcome.with(name, value)),
+        )
     }
 
     fn warnings(call: &[(&str, &str)], minute: u64, check: &[(&str, &str)]) -> Vec<&'static str> {
@@ -115,15 +118,15 @@ mod tests {
     }
 
     #[test]
-    fn a_call_without_an_address_takes_that_of_its_check_while_the_checks_result_holds() {
-        let check = [(HOURS, "met"), (UNTIL, "1970-01-01T01:00:00Z"), (PLACES, "US-CA")];
-        let [late, fine] = ["broken", "met"].map(|result| [(HOURS, result), (PLACES, "US-NJ")]);
-        assert_eq!(warnings(&late, 59, &check), [""; 0]);
-        assert_eq!(warnings(&late, 60, &check), ["outside_hours"]);
-        assert_eq!(warnings(&fine, 60, &check), ["possibly_outside_hours"]);
+    fn call_without_address_uses_hours_result_of_its_check_while_valid() {
+        let check = [(HOURS, "met"), (HOURS_UNTIL, "1970-01-01T01:00:00Z"), (JURISDICTIONS, "US-CA")];
+        let [outside, within] = ["broken", "met"].map(|result| [(HOURS, result), (JURISDICTIONS, "US-NJ")]);
+        assert_eq!(warnings(&outside, 59, &check), [""; 0]);
+        assert_eq!(warnings(&outside, 60, &check), ["outside_hours"]);
+        assert_eq!(warnings(&within, 60, &check), ["possibly_outside_hours"]);
         assert_eq!(warnings(&[(HOURS, "broken"), (ADDRESS_STATED, "true")], 59, &check), ["outside_hours"]);
         assert_eq!(
-            warnings(&[(HOURS, "broken"), (PLACES, "US-CA")], 59, &check),
+            warnings(&[(HOURS, "broken"), (JURISDICTIONS, "US-CA")], 59, &check),
             ["outside_hours"],
             "a closure since the check"
         );

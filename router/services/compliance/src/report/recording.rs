@@ -3,22 +3,23 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use dnc_core::audit::Recording;
+use dnc_core::audit::RecordingMode;
 use dnc_proof::block::Block;
 use dnc_proof::facts::Outcome;
 
 use super::events;
 
-/// From each of these times on, whether recording was off.
+/// Maps the time of each policy change to whether recording was off from then on.
 #[derive(Default)]
 pub struct RecordingTimeline(BTreeMap<u64, bool>);
 
 impl RecordingTimeline {
     /// Adds the policies in a block of changes.
-    pub fn take(&mut self, block: &Block, outcomes: &[Outcome]) {
-        let settings = events::timed(block, outcomes).map(|(at_ms, it)| (at_ms, it.detail("recording")));
+    pub fn add_block(&mut self, block: &Block, outcomes: &[Outcome]) {
+        let settings =
+            events::timed_outcomes(block, outcomes).map(|(at_ms, outcome)| (at_ms, outcome.detail("recording")));
         let settings = settings.filter(|(_, recording)| !recording.is_empty());
-        self.0.extend(settings.map(|(at_ms, recording)| (at_ms, recording == Recording::Off.as_str())));
+        self.0.extend(settings.map(|(at_ms, recording)| (at_ms, recording == RecordingMode::Off.as_str())));
     }
 
     /// Whether recording was off at any of these times.

@@ -1,4 +1,5 @@
-//! Sorts more values than fit in memory. They contain phone numbers, so their temporary file has no name, and a crash leaves nothing.
+//! An external merge sort, for more values than fit in memory. The values contain phone numbers, so the temporary file
+//! is anonymous, and a crash leaves nothing behind.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -14,9 +15,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 /// The read buffer of each run.
-const BUFFER: usize = 16 << 10;
+const READ_BUFFER_BYTES: usize = 16 << 10;
 
-/// Takes values in any order.
+/// Collects values, and spills them to disk in sorted runs.
 pub struct Sorter<T> {
     directory: Arc<Path>,
     run_length: usize,
@@ -27,18 +28,18 @@ pub struct Sorter<T> {
 }
 
 /// The values in ascending order.
-pub struct Sorted<T> {
+pub struct SortedValues<T> {
     runs: Vec<Run<T>>,
-    /// The first value of each run that has one left.
+    /// The smallest remaining value of each run, with the run's index.
     heads: BinaryHeap<Reverse<(T, usize)>>,
 }
 
 enum Run<T> {
     Memory(std::vec::IntoIter<T>),
-    Disk { reader: BufReader<Cursor>, left: usize },
+    Disk { reader: BufReader<Cursor>, remaining: usize },
 }
 
-/// One of several positions in a file.
+/// An independent read position in a shared file.
 struct Cursor(Arc<File>, u64);
 
 impl<T: Ord + Serialize + DeserializeOwned> Sorter<T> {
@@ -64,23 +65,25 @@ impl<T: Ord + Serialize + DeserializeOwned> Sorter<T> {
         Ok(())
     }
 
-    pub fn finish(mut self) -> io::Result<Sorted<T>> {
+    pub fn finish(mut self) -> io::Result<SortedValues<T>> {
         self.values.sort_unstable();
         let mut runs = vec![Run::Memory(self.values.into_iter())];
         if let Some(file) = self.file {
             let file = Arc::new(file.into_inner().map_err(io::IntoInnerError::into_error)?);
-            let reader = |start| BufReader::with_capacity(BUFFER, Cursor(Arc::clone(&file), start));
-            runs.extend(self.runs.into_iter().map(|start| Run::Disk { reader: reader(start), left: self.run_length }));
+            let reader = |start| BufReader::with_capacity(READ_BUFFER_BYTES, Cursor(Arc::clone(&file), start));
+            runs.extend(
+                self.runs.into_iter().map(|start| Run::Disk { reader: reader(start), remaining: self.run_length }),
+            );
         }
         let mut heads = BinaryHeap::new();
-        for (at, run) in runs.iter_mut().enumerate() {
-            heads.extend(run.next()?.map(|value| Reverse((value, at))));
+        for (index, run) in runs.iter_mut().enumerate() {
+            heads.extend(run.next()?.map(|value| Reverse((value, index))));
         }
-        Ok(Sorted { runs, heads })
+        Ok(SortedValues { runs, heads })
     }
 }
 
-impl<T: Ord + DeserializeOwned> Sorted<T> {
+impl<T: Ord + DeserializeOwned> SortedValues<T> {
     pub fn next(&mut self) -> io::Result<Option<T>> {
         let Some(mut head) = self.heads.peek_mut() else { return Ok(None) };
         Ok(Some(match self.runs[head.0.1].next()? {
@@ -94,9 +97,9 @@ impl<T: DeserializeOwned> Run<T> {
     fn next(&mut self) -> io::Result<Option<T>> {
         match self {
             Run::Memory(values) => Ok(values.next()),
-            Run::Disk { left: 0, .. } => Ok(None),
-            Run::Disk { reader, left } => {
-                *left -= 1;
+            Run::Disk { remaining: 0, .. } => Ok(None),
+            Run::Disk { reader, remaining } => {
+                *remaining -= 1;
                 bincode::serde::decode_from_reader(reader, standard()).map(Some).map_err(io::Error::other)
             }
         }
@@ -116,9 +119,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_come_back_in_order_however_many_runs_they_fill() {
+    fn sorts_values_across_any_number_of_runs() {
         for count in [0, 99, 100, 1_050] {
-            let mut values: Vec<String> = (0..count).map(|at| (mix(at) % 500).to_string()).collect();
+            let mut values: Vec<String> = (0..count).map(|index| (mix(index) % 500).to_string()).collect();
             let mut sorter = Sorter::new(std::env::temp_dir().into(), 100);
             values.iter().for_each(|value| sorter.push(value.clone()).expect("written"));
             let mut sorted = sorter.finish().expect("finished");

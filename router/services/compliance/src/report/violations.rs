@@ -7,32 +7,32 @@ use std::sync::Arc;
 
 use dnc_audit::archive::Scope;
 use dnc_audit::archive::name::RecordId;
-use dnc_audit::search::CATCH_UP;
-use dnc_audit::{Error, Export, LONG, words};
+use dnc_audit::search::CATCH_UP_TIMEOUT;
+use dnc_audit::{Error, Export, JOB_TIMEOUT, convert};
 use dnc_cluster::shares::Account;
-use dnc_core::failure::Invalid;
+use dnc_core::failure::InvalidField;
 use dnc_core::ids::TenantId;
 use dnc_files::spreadsheet::{csv_line, harmless};
-use dnc_proof::entry::Kind;
+use dnc_proof::entry::RecordKind;
 use dnc_proto::v1;
 use futures::StreamExt;
 use jiff::civil::Date;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use super::evaluation::{Evaluation, RUN_LENGTH};
+use super::evaluation::{PeriodEvaluation, RUN_LENGTH};
 use super::findings::{Finding, Selection};
-use super::sort::{Sorted, Sorter};
+use super::sort::{SortedValues, Sorter};
 use super::tally::Tally;
 use crate::Compliance;
 
-/// Violations in a page by default, and at most.
-pub const PAGE: u32 = 1_000;
-const MAX_PAGE: u32 = 10_000;
+/// The default and the maximum number of violations in a page.
+pub const DEFAULT_PAGE_SIZE: u32 = 1_000;
+const MAX_PAGE_SIZE: u32 = 10_000;
 /// A page evaluates whole days until they have this many calls.
 const CALLS_PER_PAGE: u64 = if cfg!(test) { 10 } else { 1_000_000 };
-/// Bytes in a piece of a file.
-const PIECE: usize = 1 << 20;
+/// The approximate size of each chunk of an export.
+const CHUNK_BYTES: usize = 1 << 20;
 const HEADER: [&str; 10] = [
     "called_at",
     "phone_number",
@@ -46,141 +46,147 @@ const HEADER: [&str; 10] = [
     "amendment_record",
 ];
 
-/// The position of a call among all.
+/// A call's position in the sort order: its time and record ID.
 type Cursor = (u64, RecordId);
 
-impl Evaluation {
-    /// The totals, and the first violations or undetermined calls from a position on.
-    pub async fn first(self, count: usize, from: Cursor, selection: Selection) -> Result<(Tally, Vec<Finding>), Error> {
-        let keep = move |first: &mut BinaryHeap<Finding>, finding: Finding| {
+impl PeriodEvaluation {
+    /// Returns the totals, and the first `count` selected findings at or after `from`.
+    pub async fn first_findings(
+        self,
+        count: usize,
+        from: Cursor,
+        selection: Selection,
+    ) -> Result<(Tally, Vec<Finding>), Error> {
+        let keep = move |earliest: &mut BinaryHeap<Finding>, finding: Finding| {
             if finding.is_in(selection) && (finding.at_ms, finding.record) >= from {
-                if first.len() < count {
-                    first.push(finding);
-                } else if let Some(mut last) = first.peek_mut().filter(|last| finding < **last) {
+                if earliest.len() < count {
+                    earliest.push(finding);
+                } else if let Some(mut last) = earliest.peek_mut().filter(|last| finding < **last) {
                     *last = finding;
                 }
             }
             Ok(())
         };
-        let (tally, first) = self.finish(BinaryHeap::new(), keep).await?;
-        Ok((tally, first.into_sorted_vec()))
+        let (tally, earliest) = self.finish(BinaryHeap::new(), keep).await?;
+        Ok((tally, earliest.into_sorted_vec()))
     }
 }
 
 impl Compliance {
-    /// A page of the violations of some days.
+    /// Returns one page of a period's violations.
     pub async fn violations(
         &self,
         tenant: TenantId,
         days: RangeInclusive<Date>,
-        asked: v1::ListViolationsRequest,
+        request: v1::ListViolationsRequest,
     ) -> Result<v1::ListViolationsResponse, Error> {
-        let limit = match asked.limit {
-            0 => PAGE,
-            limit @ 1..=MAX_PAGE => limit,
-            _ => return Err(Invalid::new("limit", format!("must be 1 to {MAX_PAGE}")).into()),
+        let limit = match request.limit {
+            0 => DEFAULT_PAGE_SIZE,
+            limit @ 1..=MAX_PAGE_SIZE => limit,
+            _ => return Err(InvalidField::new("limit", format!("must be 1 to {MAX_PAGE_SIZE}")).into()),
         } as usize;
-        let selection = Selection::of(asked.undetermined, asked.policy_warnings)?;
-        let from = if asked.cursor.is_empty() {
-            (words::midnight(*days.start()), RecordId::default())
+        let selection = Selection::from_flags(request.undetermined, request.policy_warnings)?;
+        let from = if request.cursor.is_empty() {
+            (convert::midnight_ms(*days.start()), RecordId::default())
         } else {
-            cursor(&asked.cursor, &days)?
+            parse_cursor(&request.cursor, &days)?
         };
         let work = async {
-            let folder = words::folder(&self.cluster.known().catalog, Some(tenant))?;
-            let (log, behind) = self.audit.read(&folder, "violations", Instant::now() + CATCH_UP).await?;
-            let rest = Scope::days(&folder, words::day(from.0)..=*days.end(), Some(Kind::Calls));
-            let (counts, mut calls) = (self.audit.archiver()?.inventory(&log).await?.records(&rest), 0);
-            let later = counts.into_iter().find(|(_, count)| {
+            let dir = convert::archive_dir(&self.cluster.snapshot().catalog, Some(tenant))?;
+            let (log, behind) = self.audit.prepare_read(&dir, "violations", Instant::now() + CATCH_UP_TIMEOUT).await?;
+            let rest = Scope::new(&dir, convert::utc_date(from.0)..=*days.end(), Some(RecordKind::Calls));
+            let (counts, mut calls) = (self.audit.archiver()?.inventory(&log).await?.records_per_day(&rest), 0);
+            let next_page_day = counts.into_iter().find(|(_, count)| {
                 calls += count;
                 calls - count >= CALLS_PER_PAGE
             });
-            let last = later.and_then(|(day, _)| day.yesterday().ok()).unwrap_or(*days.end());
-            let evaluation = self.evaluation((&log, behind), &folder, words::day(from.0)..=last).await?;
+            let last = next_page_day.and_then(|(day, _)| day.yesterday().ok()).unwrap_or(*days.end());
+            let evaluation = self.read_period((&log, behind), &dir, convert::utc_date(from.0)..=last).await?;
             let omissions = evaluation.omissions.notes();
-            let (_, mut found) = evaluation.first(limit + 1, from, selection).await?;
-            let next = found.drain(limit.min(found.len())..).next().map(|next| (next.at_ms, next.record));
-            let next = next.or(later.map(|(day, _)| (words::midnight(day), RecordId::default())));
+            let (_, mut findings) = evaluation.first_findings(limit + 1, from, selection).await?;
+            let next = findings.drain(limit.min(findings.len())..).next().map(|next| (next.at_ms, next.record));
+            let next = next.or(next_page_day.map(|(day, _)| (convert::midnight_ms(day), RecordId::default())));
             Ok(v1::ListViolationsResponse {
-                violations: found.into_iter().map(|it| it.shown(selection)).collect(),
+                violations: findings.into_iter().map(|finding| finding.into_proto(selection)).collect(),
                 cursor: next.map(|(at_ms, record)| format!("{at_ms}_{record}")).unwrap_or_default(),
                 omissions: dnc_diagnostic::messages(&omissions),
                 diagnostics: omissions,
             })
         };
-        self.audit.bounded(self.audit.slot(Account::Tenant(tenant))?, LONG, work).await
+        self.audit.run_job(self.audit.acquire_slot(Account::Tenant(tenant))?, JOB_TIMEOUT, work).await
     }
 
-    /// All violations of some days as CSV, oldest first.
+    /// Streams all of a period's selected calls as CSV, oldest first.
     pub async fn export_violations(
         &self,
         tenant: TenantId,
         days: RangeInclusive<Date>,
         selection: Selection,
     ) -> Result<Export, Error> {
-        let slot = Arc::new(self.audit.slot(Account::Tenant(tenant))?);
+        let slot = Arc::new(self.audit.acquire_slot(Account::Tenant(tenant))?);
         let work = async {
-            let folder = words::folder(&self.cluster.known().catalog, Some(tenant))?;
-            let (log, behind) = self.audit.read(&folder, "violations", Instant::now() + CATCH_UP).await?;
-            let evaluation = self.evaluation((&log, behind), &folder, days).await?;
+            let dir = convert::archive_dir(&self.cluster.snapshot().catalog, Some(tenant))?;
+            let (log, behind) = self.audit.prepare_read(&dir, "violations", Instant::now() + CATCH_UP_TIMEOUT).await?;
+            let evaluation = self.read_period((&log, behind), &dir, days).await?;
             let (omissions, sorter) =
                 (evaluation.omissions.notes(), Sorter::new(Arc::clone(&self.spool_dir), RUN_LENGTH));
-            let keep = move |all: &mut Sorter<Finding>, it: Finding| {
-                if it.is_in(selection) { all.push(it) } else { Ok(()) }
+            let keep = move |sorter: &mut Sorter<Finding>, finding: Finding| {
+                if finding.is_in(selection) { sorter.push(finding) } else { Ok(()) }
             };
             Ok::<_, Error>((omissions, evaluation.finish(sorter, keep).await?.1))
         };
-        let (omissions, sorter) = self.audit.bounded(Arc::clone(&slot), LONG, work).await?;
-        let ((pieces, mut taken), audit) = (mpsc::channel(2), self.audit.clone());
+        let (omissions, sorter) = self.audit.run_job(Arc::clone(&slot), JOB_TIMEOUT, work).await?;
+        let ((sender, mut receiver), audit) = (mpsc::channel(2), self.audit.clone());
         tokio::spawn(async move {
-            if let Err(why) = audit.bounded(slot, LONG, write(sorter, selection, &pieces)).await {
-                let _ = pieces.send(Err(why)).await;
+            if let Err(error) = audit.run_job(slot, JOB_TIMEOUT, write_csv(sorter, selection, &sender)).await {
+                let _ = sender.send(Err(error)).await;
             }
         });
-        Ok(Export { omissions, pieces: futures::stream::poll_fn(move |context| taken.poll_recv(context)).boxed() })
+        Ok(Export { omissions, chunks: futures::stream::poll_fn(move |context| receiver.poll_recv(context)).boxed() })
     }
 }
 
-fn cursor(text: &str, days: &RangeInclusive<Date>) -> Result<Cursor, Invalid> {
-    let read = text.split_once('_').and_then(|(at_ms, record)| Some((at_ms.parse().ok()?, record.parse().ok()?)));
-    let read = read.filter(|(at_ms, _)| days.contains(&words::day(*at_ms)));
-    read.ok_or_else(|| Invalid::new("cursor", "must be the cursor returned with the previous page"))
+fn parse_cursor(text: &str, days: &RangeInclusive<Date>) -> Result<Cursor, InvalidField> {
+    let parsed = text.split_once('_').and_then(|(at_ms, record)| Some((at_ms.parse().ok()?, record.parse().ok()?)));
+    let parsed = parsed.filter(|(at_ms, _)| days.contains(&convert::utc_date(*at_ms)));
+    parsed.ok_or_else(|| InvalidField::new("cursor", "must be the cursor returned with the previous page"))
 }
 
-async fn write(
+async fn write_csv(
     sorter: Sorter<Finding>,
     selection: Selection,
-    pieces: &mpsc::Sender<Result<Vec<u8>, Error>>,
+    sender: &mpsc::Sender<Result<Vec<u8>, Error>>,
 ) -> Result<(), Error> {
-    let (mut sorted, mut piece) =
+    let (mut sorted, mut chunk) =
         (tokio::task::spawn_blocking(|| sorter.finish()).await??, csv_line(HEADER.into_iter()));
-    while !piece.is_empty() {
-        pieces.send(Ok(piece)).await.map_err(|_| Error::Stopping)?;
-        (piece, sorted) =
-            tokio::task::spawn_blocking(move || rows(&mut sorted, selection).map(|piece| (piece, sorted))).await??;
+    while !chunk.is_empty() {
+        sender.send(Ok(chunk)).await.map_err(|_| Error::Stopping)?;
+        (chunk, sorted) =
+            tokio::task::spawn_blocking(move || next_chunk(&mut sorted, selection).map(|chunk| (chunk, sorted)))
+                .await??;
     }
     Ok(())
 }
 
-/// The next piece of the file; empty at its end.
-fn rows(sorted: &mut Sorted<Finding>, selection: Selection) -> io::Result<Vec<u8>> {
-    let mut piece = csv::Writer::from_writer(Vec::new());
-    while piece.get_ref().len() < PIECE
-        && let Some(it) = sorted.next()?.map(|it| it.shown(selection))
+/// Encodes the next chunk of CSV rows. Returns an empty chunk at the end.
+fn next_chunk(sorted: &mut SortedValues<Finding>, selection: Selection) -> io::Result<Vec<u8>> {
+    let mut chunk = csv::Writer::from_writer(Vec::new());
+    while chunk.get_ref().len() < CHUNK_BYTES
+        && let Some(finding) = sorted.next()?.map(|finding| finding.into_proto(selection))
     {
-        let (reasons, call_id) = (it.reasons.join(" "), harmless(&it.call_id).into_owned());
-        piece.write_record([
-            it.called_at,
-            it.phone_number,
-            it.kind,
-            it.verdict,
+        let (reasons, call_id) = (finding.reasons.join(" "), harmless(&finding.call_id).into_owned());
+        chunk.write_record([
+            finding.called_at,
+            finding.phone_number,
+            finding.kind,
+            finding.verdict,
             reasons,
             call_id,
-            it.call_record,
-            it.check_record,
-            it.amended_at,
-            it.amendment_record,
+            finding.call_record,
+            finding.check_record,
+            finding.amended_at,
+            finding.amendment_record,
         ])?;
     }
-    piece.into_inner().map_err(csv::IntoInnerError::into_error)
+    chunk.into_inner().map_err(csv::IntoInnerError::into_error)
 }

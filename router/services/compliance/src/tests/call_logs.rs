@@ -1,4 +1,4 @@
-//! The call logs of dialers and switches.
+//! Tests the import of call logs from dialers and switches.
 
 use std::io::Cursor;
 
@@ -9,19 +9,19 @@ use parking_lot::Mutex;
 use super::*;
 use crate::calls::import::CallLog;
 
-/// The last Sunday of this week of a month.
+/// Returns the most recent past date that is Sunday number `week` of `month`.
 fn last_sunday(month: i8, week: i8) -> Date {
     let sunday =
         |year| Date::new(year, month, 1).and_then(|it| it.nth_weekday_of_month(week, jiff::civil::Weekday::Sunday));
     let sundays = [today().year(), today().year() - 1].map(|year| sunday(year).expect("a date"));
-    sundays.into_iter().find(|day| *day < today()).expect("last year's has passed")
+    sundays.into_iter().find(|day| *day < today()).expect("last year's date is in the past")
 }
 
 async fn import(text: String, time_zone: &str) -> Result<(v1::UploadResult, Vec<v1::MadeCall>), Error> {
     let log = CallLog {
         name: "cdr.csv".into(),
         content: Cursor::new(text.into_bytes()),
-        reading: dnc_files::Options::default(),
+        read_options: dnc_files::Options::default(),
         time_zone: time_zone.into(),
         mappings: Vec::new(),
         defaults: vec!["telemarketer=Acme".into()],
@@ -54,9 +54,9 @@ async fn the_same_call_is_read_from_the_log_of_each_dialer() {
         ),
     ] {
         let (result, calls) = import(text.clone(), "America/Chicago").await.expect("read");
-        let read: Vec<_> =
+        let parsed: Vec<_> =
             calls.iter().map(|it| (&*it.phone_number, &*it.called_at, it.duration_s, &*it.telemarketer)).collect();
-        assert_eq!((read, result.lines), (vec![(ANN, &*time.to_string(), Some(65), "Acme")], vec![]), "{text}");
+        assert_eq!((parsed, result.lines), (vec![(ANN, &*time.to_string(), Some(65), "Acme")], vec![]), "{text}");
     }
 }
 

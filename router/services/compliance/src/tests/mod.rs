@@ -6,12 +6,12 @@ mod violations;
 mod year;
 
 use dnc_audit::testing::*;
-use dnc_audit::{Format, LONG, words};
+use dnc_audit::{Format, JOB_TIMEOUT, convert};
 use dnc_clock::now_ms;
 use dnc_cluster::testing::{clear, number};
 use dnc_core::registry::{Content, Coverage, Source};
 use dnc_core::tenant::DEFAULT_TENANT_ID;
-use dnc_core::verdict::Judgement;
+use dnc_core::verdict::Evaluation;
 use dnc_pipeline::AuditSink;
 use dnc_proof::proof::Proof;
 use dnc_proto::v1;
@@ -19,22 +19,27 @@ use tokio::time::Instant;
 
 use super::*;
 
-/// A list version of this time for all area codes.
-fn content(at_ms: u64) -> Content {
-    let source =
-        Source { list_date: words::day(at_ms), file: "all.txt".into(), sha256: [0; 32], numbers: 0, changed: None };
+/// The content of a list version that is dated `at_ms` and covers all area codes.
+fn list_content(at_ms: u64) -> Content {
+    let source = Source {
+        list_date: convert::utc_date(at_ms),
+        file: "all.txt".into(),
+        sha256: [0; 32],
+        numbers: 0,
+        changed: None,
+    };
     let (by_area, additions, unconfirmed, report) = Default::default();
     Content { coverage: Coverage::Everywhere(source), numbers: 0, by_area, checksum: 0, additions, unconfirmed, report }
 }
 
-trait Reporting {
+trait ComplianceExt {
     fn compliance(&self) -> Compliance;
 
     async fn report(&self, days: std::ops::RangeInclusive<jiff::civil::Date>) -> v1::AuditReport {
         let period =
             Some(v1::Period { start_date: days.start().to_string(), end_date: days.end().to_string(), days: 0 });
-        let counted = v1::ComplianceReport { period, ..v1::ComplianceReport::default() };
-        self.compliance().report(DEFAULT_TENANT_ID, &counted, LONG).await.expect("it has the archive")
+        let base = v1::ComplianceReport { period, ..v1::ComplianceReport::default() };
+        self.compliance().report(DEFAULT_TENANT_ID, &base, JOB_TIMEOUT).await.expect("the router has an archive")
     }
 
     async fn evidence(&self, phone_number: &str) -> Result<v1::NumberEvidence, Error> {
@@ -43,7 +48,7 @@ trait Reporting {
     }
 }
 
-impl Reporting for Desk {
+impl ComplianceExt for AuditFixture {
     fn compliance(&self) -> Compliance {
         Compliance::new(self.fake.shared(), self.audit.clone(), &std::env::temp_dir())
     }

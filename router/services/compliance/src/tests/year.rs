@@ -1,21 +1,22 @@
-//! A random year of lists, opt-outs, consents, checks and calls in simulated time, compared with a plain model.
+//! Simulates a random year of lists, opt-outs, consents, checks and calls, and compares the reports with a simple
+//! reference model.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dnc_clock::{time, today};
+use dnc_clock::{format_rfc3339, today};
 use dnc_cluster::testing::SHARDS;
-use dnc_core::audit::{Actor, Policy};
+use dnc_core::audit::{Actor, TenantAuditPolicy};
 use dnc_core::block::BlockBuilder;
 use dnc_core::catalog::{Change, Decision, NewRegistry};
-use dnc_core::command::{Addition, Run, ShardCommand};
-use dnc_core::exemption::{Exemption, Ground};
+use dnc_core::command::{Addition, BlockRun, ShardCommand};
+use dnc_core::exemption::{Basis, Exemption};
 use dnc_core::ids::{RegistryId, RequestId, ShardId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::registry::{RegistryKind, Settings};
 use dnc_core::suppression::{Origin, Removal, Scope, Suppression};
 use dnc_core::tenant::SettingsPatch;
 use dnc_core::verdict::{Cause, Verdict};
-use dnc_proof::entry::Kind;
+use dnc_proof::entry::RecordKind;
 use dnc_proof::facts::{Fact, Outcome};
 use dnc_proof::records::Record;
 use rand::rngs::StdRng;
@@ -24,11 +25,11 @@ use rand::{Rng, SeedableRng};
 use super::*;
 
 const PEOPLE: u64 = 12;
-const KEPT: usize = 2;
+const KEPT_VERSIONS: usize = 2;
 const LISTS: [(&str, RegistryKind); 3] =
     [("national", RegistryKind::Federal), ("litigators", RegistryKind::Litigation), ("partner", RegistryKind::Partner)];
 
-/// An opt-out or a consent.
+/// The lifetime of an opt-out or a consent, in Unix milliseconds.
 struct Span {
     id: u128,
     person: u64,
@@ -43,20 +44,20 @@ struct Call {
     reported: Option<u64>,
 }
 
-/// Everything that happened, with its time.
+/// The reference model: every event of the simulation, with its time.
 #[derive(Default)]
 struct Model {
     lists: [Vec<(u64, BTreeSet<u64>)>; 3],
     partner_retired: Option<u64>,
     opt_outs: Vec<Span>,
     consents: Vec<Span>,
-    /// The person, the time, the verdict and until when it holds.
+    /// Each check's person, time, verdict and expiry.
     checks: Vec<(u64, u64, &'static str, u64)>,
     calls: Vec<Call>,
 }
 
 fn in_force(spans: &[Span], person: u64, at: u64) -> impl Iterator<Item = &Span> {
-    spans.iter().filter(move |it| it.person == person && (it.from..it.until).contains(&at))
+    spans.iter().filter(move |span| span.person == person && (span.from..span.until).contains(&at))
 }
 
 impl Model {
@@ -68,19 +69,20 @@ impl Model {
         self.lists[0][self.version(0, at)].0 / DAY_MS * DAY_MS + 32 * DAY_MS
     }
 
-    /// The verdict at a time, by the list versions that still exist at another.
-    fn verdict(&self, person: u64, at: u64, asked: u64) -> &'static str {
+    /// The verdict at time `at`, using only the list versions that still exist at `queried_at`.
+    fn verdict(&self, person: u64, at: u64, queried_at: u64) -> &'static str {
         let used = (0..3).filter(|list| *list < 2 || self.partner_retired.is_none_or(|retired| at < retired));
-        let is_retired = |list| list == 2 && self.partner_retired.is_some_and(|retired| retired <= asked);
-        let (gone, kept): (Vec<usize>, Vec<usize>) =
-            used.partition(|list| self.version(*list, at) + KEPT <= self.version(*list, asked) || is_retired(*list));
+        let is_retired = |list| list == 2 && self.partner_retired.is_some_and(|retired| retired <= queried_at);
+        let (deleted, kept): (Vec<usize>, Vec<usize>) = used.partition(|list| {
+            self.version(*list, at) + KEPT_VERSIONS <= self.version(*list, queried_at) || is_retired(*list)
+        });
         let has_consent = in_force(&self.consents, person, at).next().is_some();
-        let lists = |list: &usize| self.lists[*list][self.version(*list, at)].1.contains(&person);
+        let is_on_list = |list: &usize| self.lists[*list][self.version(*list, at)].1.contains(&person);
         if in_force(&self.opt_outs, person, at).next().is_some() {
             "opted_out"
-        } else if kept.iter().any(|list| lists(list) && !(*list == 0 && has_consent)) {
+        } else if kept.iter().any(|list| is_on_list(list) && !(*list == 0 && has_consent)) {
             "listed"
-        } else if !gone.is_empty() {
+        } else if !deleted.is_empty() {
             "undetermined"
         } else if at >= self.federal_expiry(at) {
             "stale"
@@ -106,11 +108,11 @@ impl Model {
     }
 }
 
-/// The service and the model, which are told the same things.
-struct Year {
-    desk: Desk,
+/// Applies the same random operations to the service and the model.
+struct Simulation {
+    fixture: AuditFixture,
     model: Model,
-    random: StdRng,
+    rng: StdRng,
     now: u64,
 }
 
@@ -118,19 +120,19 @@ fn phone(person: u64) -> PhoneNumber {
     number(&format!("+1201555{:04}", 100 + person))
 }
 
-impl Year {
-    async fn start(seed: u64) -> Year {
-        let (desk, now) = (Desk::open().await, words::midnight(today()) - 380 * DAY_MS + 500);
-        desk.fake.close("federal", true);
-        desk.fake.change(Change::ObserveClock { now_ms: now, confirm: false });
-        let mut year = Year { desk, model: Model::default(), random: StdRng::seed_from_u64(seed), now };
+impl Simulation {
+    async fn start(seed: u64) -> Simulation {
+        let (fixture, now) = (AuditFixture::open().await, convert::midnight_ms(today()) - 380 * DAY_MS + 500);
+        fixture.fake.close_registry("federal", true);
+        fixture.fake.change(Change::ObserveClock { now_ms: now, confirm: false });
+        let mut sim = Simulation { fixture, model: Model::default(), rng: StdRng::seed_from_u64(seed), now };
         for (list, (name, kind)) in LISTS.into_iter().enumerate() {
             let max_age_days = if kind == RegistryKind::Litigation { 365 } else { 31 };
-            let settings = Settings { max_age_days, keep_versions: KEPT as _, ..Settings::default() };
-            year.change(Change::CreateRegistry(NewRegistry { settings, ..NewRegistry::named(name, kind) }));
-            year.load(list).await;
+            let settings = Settings { max_age_days, keep_versions: KEPT_VERSIONS as _, ..Settings::default() };
+            sim.change(Change::CreateRegistry(NewRegistry { settings, ..NewRegistry::named(name, kind) }));
+            sim.load_list(list).await;
         }
-        year
+        sim
     }
 
     fn actor(&self) -> Actor {
@@ -138,32 +140,36 @@ impl Year {
     }
 
     fn change(&self, change: Change) -> Decision {
-        let decision = self.desk.fake.change(Change::Audited { by: self.actor(), change: Box::new(change) });
+        let decision = self.fixture.fake.change(Change::Audited { by: self.actor(), change: Box::new(change) });
         assert!(!matches!(decision, Decision::Refused(_)), "{decision:?}");
-        self.desk.fake.change(Change::Archived { through: u64::MAX });
+        self.fixture.fake.change(Change::Archived { through: u64::MAX });
         decision
     }
 
     fn registry(&self, name: &str) -> RegistryId {
-        self.desk.fake.known().catalog.registry_named(name).expect("created").id
+        self.fixture.fake.snapshot().catalog.registry_named(name).expect("created").id
     }
 
     async fn write(&self, command: ShardCommand) {
         let shard = ShardId(phone(0).block().shard(SHARDS));
-        self.desk.fake.shared().write(shard, &command, soon()).await.expect("written");
+        self.fixture.fake.shared().write(shard, &command, test_deadline()).await.expect("written");
     }
 
     /// Logs a change of an opt-out, as a node does.
     fn log(&self, person: u64, id: u128, outcome: &Outcome) {
         let (id, context, outcome) =
-            (&RequestId(id).to_string(), &words::by(&self.actor()).encode(), &outcome.encode());
+            (&RequestId(id).to_string(), &convert::actor_context(&self.actor()).encode(), &outcome.encode());
         let record = Record { at_ms: self.now, micros: 0, number: phone(person).to_u64(), id, context, outcome };
-        self.desk.audit.recorder().others(Some(DEFAULT_TENANT_ID), Kind::Changes, [record].into_iter().collect());
+        self.fixture.audit.recorder().record(
+            Some(DEFAULT_TENANT_ID),
+            RecordKind::Changes,
+            [record].into_iter().collect(),
+        );
     }
 
-    async fn load(&mut self, list: usize) {
+    async fn load_list(&mut self, list: usize) {
         let share = if list == 0 { 0.4 } else { 0.05 };
-        let people: BTreeSet<u64> = (0..PEOPLE).filter(|_| self.random.random_bool(share)).collect();
+        let people: BTreeSet<u64> = (0..PEOPLE).filter(|_| self.rng.random_bool(share)).collect();
         let (registry, now_ms) = (self.registry(LISTS[list].0), self.now);
         let load = u128::from(now_ms) * 4 + list as u128;
         let Decision::Version { id: version, .. } = self.change(Change::BeginVersion { registry, load, now_ms }) else {
@@ -171,17 +177,16 @@ impl Year {
         };
         let (mut block, id) = (BlockBuilder::new(), phone(0).block());
         people.iter().for_each(|person| block.insert_number(phone(*person)));
-        let run = Run { first: id, last: id, blocks: vec![(id, block.build())] };
+        let run = BlockRun { first: id, last: id, blocks: vec![(id, block.build())] };
         self.write(ShardCommand::Stage { registry, version, ancestry: Vec::new(), run }).await;
-        self.change(Change::SealVersion { registry, version, content: content(now_ms) });
-        let from = self.desk.fake.known().catalog.active(registry);
+        self.change(Change::SealVersion { registry, version, content: list_content(now_ms) });
+        let from = self.fixture.fake.snapshot().catalog.active(registry);
         self.change(Change::Activate { registry, version, from, now_ms });
         self.model.lists[list].push((now_ms, people));
     }
 
-    fn span(&mut self, person: u64) -> Span {
-        let until =
-            if self.random.random_bool(0.5) { self.now + self.random.random_range(1..60) * DAY_MS } else { u64::MAX };
+    fn random_span(&mut self, person: u64) -> Span {
+        let until = if self.rng.random_bool(0.5) { self.now + self.rng.random_range(1..60) * DAY_MS } else { u64::MAX };
         Span { id: self.now.into(), person, requested: self.now, from: self.now, until }
     }
 
@@ -190,7 +195,7 @@ impl Year {
     }
 
     async fn opt_out(&mut self, person: u64) {
-        let span = Span { requested: self.now - self.random.random_range(0..8) * DAY_MS, ..self.span(person) };
+        let span = Span { requested: self.now - self.rng.random_range(0..8) * DAY_MS, ..self.random_span(person) };
         let (expires_ms, now) = (Some(span.until).filter(|until| *until < u64::MAX), self.now);
         let suppression = Suppression {
             id: RequestId(span.id),
@@ -205,29 +210,31 @@ impl Year {
         };
         let addition = Addition { number: phone(person), registry: self.registry("internal"), suppression };
         self.write(ShardCommand::Suppress(addition)).await;
-        let outcome = Outcome::of(words::SUPPRESSED).with("scope", "tenant").with("requested_at", time(span.requested));
-        self.log(person, span.id, &outcome.with("expires_at", expires_ms.map(time).unwrap_or_default()));
-        end(&mut self.model.consents, person, now);
+        let outcome = Outcome::new(convert::OPT_OUT_ADDED)
+            .with("scope", "tenant")
+            .with("requested_at", format_rfc3339(span.requested));
+        self.log(person, span.id, &outcome.with("expires_at", expires_ms.map(format_rfc3339).unwrap_or_default()));
+        end_spans(&mut self.model.consents, person, now);
         self.model.opt_outs.push(span);
     }
 
     async fn remove_opt_outs(&mut self, person: u64) {
-        let entries: Vec<_> = in_force(&self.model.opt_outs, person, self.now).map(|it| RequestId(it.id)).collect();
-        entries.iter().for_each(|id| self.log(person, id.0, &Outcome::of(words::RELEASED)));
+        let entries: Vec<_> = in_force(&self.model.opt_outs, person, self.now).map(|span| RequestId(span.id)).collect();
+        entries.iter().for_each(|id| self.log(person, id.0, &Outcome::new(convert::OPT_OUT_REMOVED)));
         let (request, number, registry) = (RequestId(self.now.into()), phone(person), self.registry("internal"));
         let removal = self.removal();
-        self.write(ShardCommand::Release { request, number, registry, tenant: DEFAULT_TENANT_ID, entries, removal })
+        self.write(ShardCommand::Unsuppress { request, number, registry, tenant: DEFAULT_TENANT_ID, entries, removal })
             .await;
-        end(&mut self.model.opt_outs, person, self.now);
+        end_spans(&mut self.model.opt_outs, person, self.now);
     }
 
     async fn consent(&mut self, person: u64) {
-        let span = self.span(person);
+        let span = self.random_span(person);
         let exemption = Exemption {
             id: RequestId(span.id),
             tenant: DEFAULT_TENANT_ID,
-            ground: Ground::Consent,
-            since: words::day(self.now),
+            basis: Basis::Consent,
+            since: convert::utc_date(self.now),
             expires_ms: Some(span.until).filter(|until| *until < u64::MAX),
             granted_ms: self.now,
             details: Vec::new(),
@@ -240,17 +247,17 @@ impl Year {
         let (request, number, removal) = (RequestId(self.now.into()), phone(person), self.removal());
         self.write(ShardCommand::Revoke { request, number, tenant: DEFAULT_TENANT_ID, exemptions: vec![], removal })
             .await;
-        end(&mut self.model.consents, person, self.now);
+        end_spans(&mut self.model.consents, person, self.now);
     }
 
     async fn check(&mut self, person: u64) {
         let (verdict, expiry) = (self.model.verdict(person, self.now, self.now), self.model.federal_expiry(self.now));
-        let judgement = match verdict {
-            "clear" => Judgement { valid_until_ms: Some(expiry), evidence: vec![], ..clear("national") },
-            "stale" => Judgement { verdict: Verdict::Unknown(Cause::Stale), ..clear("national") },
-            _ => Judgement { verdict: Verdict::Listed, ..clear("national") },
+        let evaluation = match verdict {
+            "clear" => Evaluation { valid_until_ms: Some(expiry), evidence: vec![], ..clear("national") },
+            "stale" => Evaluation { verdict: Verdict::Unknown(Cause::Stale), ..clear("national") },
+            _ => Evaluation { verdict: Verdict::Listed, ..clear("national") },
         };
-        check_at(&self.desk.audit, DEFAULT_TENANT_ID, self.now, &[&phone(person).to_string()], judgement).await;
+        check_at(&self.fixture.audit, DEFAULT_TENANT_ID, self.now, &[&phone(person).to_string()], evaluation).await;
         self.model.checks.push((person, self.now, verdict, expiry));
     }
 
@@ -259,28 +266,28 @@ impl Year {
         let mut calls = Vec::new();
         for call in &mut self.model.calls {
             let at = if call.reported.is_none() { call.at } else { call.at - 500 };
-            if call.reported.is_none() || self.random.random_bool(0.02) {
+            if call.reported.is_none() || self.rng.random_bool(0.02) {
                 call.reported.get_or_insert(self.now);
                 let phone_number = phone(call.person).to_string();
-                calls.push(v1::MadeCall { phone_number, called_at: time(at), ..v1::MadeCall::default() });
+                calls.push(v1::MadeCall { phone_number, called_at: format_rfc3339(at), ..v1::MadeCall::default() });
             }
         }
         if !calls.is_empty() {
             let request = v1::ReportCallsRequest { calls };
-            self.desk
+            self.fixture
                 .compliance()
-                .report_calls_as(self.actor(), DEFAULT_TENANT_ID, request, LONG)
+                .report_calls_as(self.actor(), DEFAULT_TENANT_ID, request, JOB_TIMEOUT)
                 .await
                 .expect("recorded");
         }
     }
 
     async fn step(&mut self) {
-        self.now += self.random.random_range(60..86_400) * 1_000;
-        let person = self.random.random_range(0..PEOPLE);
-        match self.random.random_range(0..200) {
-            0..5 => self.load(0).await,
-            5..8 => self.load(1).await,
+        self.now += self.rng.random_range(60..86_400) * 1_000;
+        let person = self.rng.random_range(0..PEOPLE);
+        match self.rng.random_range(0..200) {
+            0..5 => self.load_list(0).await,
+            5..8 => self.load_list(1).await,
             8 if self.model.partner_retired.is_none() && self.model.calls.len() > 200 => {
                 self.change(Change::RetireRegistry { registry: self.registry("partner") });
                 self.model.partner_retired = Some(self.now);
@@ -295,17 +302,24 @@ impl Year {
         }
     }
 
-    /// The conclusions that are not "clear" by the time of the call, read in pages.
-    async fn found(&self, first: u64, last: u64) -> BTreeMap<u64, String> {
-        let mut found = BTreeMap::new();
+    /// Pages through the violations and undetermined calls, and returns their kinds, keyed by call time.
+    async fn list_findings(&self, first: u64, last: u64) -> BTreeMap<u64, String> {
+        let mut findings = BTreeMap::new();
         for undetermined in [false, true] {
             let mut request = v1::ListViolationsRequest { limit: 40, undetermined, ..Default::default() };
             loop {
-                let days = words::day(first)..=words::day(last);
-                let page =
-                    self.desk.compliance().violations(DEFAULT_TENANT_ID, days, request.clone()).await.expect("listed");
-                for it in page.violations {
-                    assert_eq!(found.insert(words::millis(it.called_at.parse().expect("a time")), it.kind), None);
+                let days = convert::utc_date(first)..=convert::utc_date(last);
+                let page = self
+                    .fixture
+                    .compliance()
+                    .violations(DEFAULT_TENANT_ID, days, request.clone())
+                    .await
+                    .expect("listed");
+                for violation in page.violations {
+                    assert_eq!(
+                        findings.insert(convert::millis(violation.called_at.parse().expect("a time")), violation.kind),
+                        None
+                    );
                 }
                 if page.cursor.is_empty() {
                     break;
@@ -313,40 +327,41 @@ impl Year {
                 request.cursor = page.cursor;
             }
         }
-        found
+        findings
     }
 }
 
-fn end(spans: &mut [Span], person: u64, now: u64) {
-    spans.iter_mut().filter(|it| it.person == person).for_each(|it| it.until = it.until.min(now));
+fn end_spans(spans: &mut [Span], person: u64, now: u64) {
+    spans.iter_mut().filter(|span| span.person == person).for_each(|span| span.until = span.until.min(now));
 }
 
 #[tokio::test]
-async fn each_call_of_a_random_year_has_the_conclusion_of_the_model_in_every_period() {
+async fn reports_of_a_random_year_match_the_model() {
     let mut kinds = BTreeSet::new();
     for seed in 0..2 {
-        let mut year = Year::start(seed).await;
-        let start = year.now;
-        while year.now < start + 365 * DAY_MS {
-            year.step().await;
+        let mut sim = Simulation::start(seed).await;
+        let start = sim.now;
+        while sim.now < start + 365 * DAY_MS {
+            sim.step().await;
         }
-        year.report_calls().await;
+        sim.report_calls().await;
         // Later settings change nothing.
-        let audit = Some(Policy { hold: Some("demand letter".into()), ..Policy::default() });
-        year.change(Change::PatchTenant(SettingsPatch { audit, ..SettingsPatch::new(DEFAULT_TENANT_ID, None) }.into()));
-        year.change(Change::RetireRegistry { registry: year.registry("litigators") });
+        let audit = Some(TenantAuditPolicy { hold: Some("demand letter".into()), ..TenantAuditPolicy::default() });
+        sim.change(Change::PatchTenant(SettingsPatch { audit, ..SettingsPatch::new(DEFAULT_TENANT_ID, None) }.into()));
+        sim.change(Change::RetireRegistry { registry: sim.registry("litigators") });
         // A reader waits only a few seconds for the archive, and then reports an omission.
-        year.desk.archive().await;
+        sim.fixture.archive().await;
 
-        let short =
-            (0..6).map(|_| (year.random.random_range(start..year.now), year.random.random_range(0..20) * DAY_MS));
-        for (first, length) in short.chain([(start, 366 * DAY_MS)]).collect::<Vec<_>>() {
-            let (last, days) = (first + length, words::day(first)..=words::day(first + length));
-            let calls: Vec<_> = year.model.calls.iter().filter(|call| days.contains(&words::day(call.at))).collect();
-            let expected = calls.iter().map(|call| (call.at, year.model.conclusion(call).to_owned()));
+        let short_periods =
+            (0..6).map(|_| (sim.rng.random_range(start..sim.now), sim.rng.random_range(0..20) * DAY_MS));
+        for (first, length) in short_periods.chain([(start, 366 * DAY_MS)]).collect::<Vec<_>>() {
+            let (last, days) = (first + length, convert::utc_date(first)..=convert::utc_date(first + length));
+            let calls: Vec<_> =
+                sim.model.calls.iter().filter(|call| days.contains(&convert::utc_date(call.at))).collect();
+            let expected = calls.iter().map(|call| (call.at, sim.model.conclusion(call).to_owned()));
             let expected: BTreeMap<_, _> = expected.filter(|(_, kind)| kind != "clear").collect();
-            assert_eq!(year.found(first, last).await, expected, "seed {seed}, {days:?}");
-            let report = year.desk.report(days).await;
+            assert_eq!(sim.list_findings(first, last).await, expected, "seed {seed}, {days:?}");
+            let report = sim.fixture.report(days).await;
             assert_eq!(
                 (report.calls, report.violations + report.undetermined),
                 (calls.len() as u64, expected.len() as u64)

@@ -1,4 +1,4 @@
-//! Inbound webhooks.
+//! The REST endpoint of inbound webhooks, which receive text messages from SMS providers.
 
 use std::sync::Arc;
 
@@ -11,10 +11,10 @@ use dnc_api::rest::{NameText, Problem};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::webhooks::{Reply, Request};
+use crate::webhooks::{InboundRequest, InboundResponse};
 use crate::{Error, EventsApi};
 
-/// The routes.
+/// Returns the route for inbound text messages.
 pub fn routes() -> OpenApiRouter<Arc<EventsApi>> {
     OpenApiRouter::new().routes(routes!(receive))
 }
@@ -45,41 +45,42 @@ async fn receive(
     body: Bytes,
 ) -> Response {
     let (tenant, name) = path.map(|Path(names)| names).unwrap_or_default();
-    let why = match api.webhooks.receive(&tenant, &name, Request { headers: &headers, body: &body }).await {
-        Ok(Reply::Twiml(twiml)) => return ([(header::CONTENT_TYPE, "text/xml")], twiml).into_response(),
-        Ok(Reply::Empty) => return StatusCode::NO_CONTENT.into_response(),
-        Err(why) => why,
+    let error = match api.webhooks.receive(&tenant, &name, InboundRequest { headers: &headers, body: &body }).await {
+        Ok(InboundResponse::Twiml(twiml)) => return ([(header::CONTENT_TYPE, "text/xml")], twiml).into_response(),
+        Ok(InboundResponse::Empty) => return StatusCode::NO_CONTENT.into_response(),
+        Err(error) => error,
     };
-    let mut response = Problem::of(&why).into_response();
-    if matches!(why, Error::NotSigned | Error::NeedsPassword) {
+    let mut response = Problem::from_failure(&error).into_response();
+    if matches!(error, Error::NotSigned | Error::NeedsPassword) {
         response.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"dnc\""));
     }
-    response.extensions_mut().insert(Refusal(match why {
+    response.extensions_mut().insert(RejectionReason(match error {
         Error::NeedsPassword => None,
         Error::NotSigned => Some("the request is not signed with the webhook's secret".into()),
-        why => Some(why.to_string()),
+        error => Some(error.to_string()),
     }));
     response
 }
 
-/// Why a request was rejected; `None` for the challenge that starts every request of Bandwidth.
+/// A response extension with the reason for a rejection. `None` for the Basic auth challenge that precedes every
+/// Bandwidth request.
 #[derive(Clone)]
-struct Refusal(Option<String>);
+struct RejectionReason(Option<String>);
 
-/// The rest of a path to an inbound webhook.
+/// Returns the `TENANT/NAME` part if `path` addresses an inbound webhook.
 pub fn inbound_path(path: &str) -> Option<String> {
     path.strip_prefix("/api/v1/dnc/inbound/").map(String::from)
 }
 
-/// Counts a failed request to an inbound webhook, whichever layer has rejected it.
-pub fn count_refusal(api: &EventsApi, path: &str, response: &Response) {
-    let why = match (response.extensions().get::<Refusal>(), response.status()) {
-        (Some(Refusal(why)), _) => why.clone(),
+/// Counts a failed request to an inbound webhook, whether the handler or a middleware rejected it.
+pub fn count_rejection(api: &EventsApi, path: &str, response: &Response) {
+    let reason = match (response.extensions().get::<RejectionReason>(), response.status()) {
+        (Some(RejectionReason(reason)), _) => reason.clone(),
         (None, StatusCode::METHOD_NOT_ALLOWED) => Some("the request is not a POST".into()),
         (None, status) => (status.as_u16() >= 400).then(|| format!("the request was rejected with {status}")),
     };
     let (tenant, name) = path.split_once('/').unwrap_or((path, ""));
-    if let Some(why) = why {
-        api.webhooks.note_refusal(tenant, name, why);
+    if let Some(reason) = reason {
+        api.webhooks.record_rejection(tenant, name, reason);
     }
 }

@@ -22,7 +22,7 @@ dnc_api::from_failures!(crate::Error);
 
 /// The router service for events, webhooks and text replies.
 pub struct EventsApi {
-    /// Subscriptions.
+    /// Event stream subscriptions.
     pub events: Events,
     /// Outbound and inbound webhooks.
     pub webhooks: Webhooks,
@@ -44,9 +44,9 @@ impl Service for EventsApi {
     }
 
     fn tasks(&self, context: &Context) -> Vec<Task> {
-        let mut tasks: Vec<Task> = vec![Box::pin(self.webhooks.clone().keep_recording(context.stop.clone()))];
+        let mut tasks: Vec<Task> = vec![Box::pin(self.webhooks.clone().run_activity_flusher(context.stop.clone()))];
         if !context.settings.is_drill {
-            tasks.push(Box::pin(self.webhooks.clone().keep_delivering(context.stop.clone())));
+            tasks.push(Box::pin(self.webhooks.clone().run_dispatcher(context.stop.clone())));
         }
         tasks
     }
@@ -62,7 +62,7 @@ impl EventsApi {
         }
         let (path, api) = (inbound::inbound_path(request.uri().path())?, Arc::clone(self));
         Some(Box::new(move |response| {
-            inbound::count_refusal(&api, &path, &response);
+            inbound::count_rejection(&api, &path, &response);
             response
         }))
     }

@@ -1,4 +1,4 @@
-//! Subscriptions, webhooks and the review of text replies.
+//! Handlers for subscriptions, webhooks and reviews of text replies.
 
 use dnc_api::grpc::Responses;
 use dnc_api::{Call, Result};
@@ -57,7 +57,7 @@ impl EventsApi {
         tenant: TenantId,
         request: v1::ListDeliveriesRequest,
     ) -> Result<v1::DeliveryLog> {
-        Ok(self.webhooks.log(tenant, &request.name).await?)
+        Ok(self.webhooks.delivery_log(tenant, &request.name).await?)
     }
 
     pub(crate) async fn skip_events(

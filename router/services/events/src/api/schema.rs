@@ -1,4 +1,4 @@
-//! The schemas of events, which streams and webhooks send as text.
+//! OpenAPI schemas for the JSON events that streams and webhooks send.
 
 #![expect(dead_code, reason = "these types only describe JSON that `dnc_events` writes")]
 

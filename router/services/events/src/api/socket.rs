@@ -1,4 +1,4 @@
-//! Events over a WebSocket.
+//! Streams events over a WebSocket.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::Response;
 use dnc_api::Call;
 use dnc_api::rest::{Problem, Tenant, TenantHeader, parameter_problem};
-use dnc_core::failure::Invalid;
+use dnc_core::failure::InvalidField;
 use dnc_diagnostic::Diagnose;
 use dnc_proto::{API_KEY, TENANT_KEY, v1};
 use serde::Deserialize;
@@ -19,23 +19,22 @@ use tokio::time::{Instant, interval_at, timeout};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::api::subscriber::{SLOW, Subscriber};
-use crate::{Closing, EventsApi, Message};
+use crate::api::subscriber::{SEND_TIMEOUT, Subscriber};
+use crate::{EventsApi, Message, StreamCloseReason};
 
-/// The protocol of those who want nothing but CloudEvents.
-const CLOUD_EVENTS: &str = "cloudevents.json";
-/// Who has answered neither of two pings is gone.
-const PING: Duration = Duration::from_secs(30);
-/// Messages that a subscriber may send between two pings, and the bytes of one.
-const MAX_REQUESTS: u32 = 100;
-const MAX_REQUEST: usize = 64 << 10;
-/// Time for the last words.
-const FAREWELL: Duration = Duration::from_secs(1);
+/// The subprotocol for clients that require strictly valid CloudEvents.
+const CLOUD_EVENTS_PROTOCOL: &str = "cloudevents.json";
+/// A client that misses 2 consecutive pings is disconnected.
+const PING_INTERVAL: Duration = Duration::from_secs(30);
+/// The limit on client messages within one `PING_INTERVAL`.
+const MAX_REQUESTS_PER_INTERVAL: u32 = 100;
+const MAX_REQUEST_BYTES: usize = 64 << 10;
+/// The time limit for sending the closing event and the close frame.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What a subscriber sends.
 #[derive(Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case", deny_unknown_fields)]
-enum Request {
+enum ClientMessage {
     #[serde(alias = "update_filters")]
     Subscribe {
         #[serde(default)]
@@ -47,20 +46,21 @@ enum Request {
     Ping,
 }
 
-/// One connection.
-struct Conversation {
+/// One client's WebSocket connection.
+struct Connection {
     socket: WebSocket,
     is_strict: bool,
-    /// That of the last message which was sent.
+    /// The cursor of the last message sent.
     cursor: String,
 }
 
-/// The routes.
+/// Returns the WebSocket route.
 pub fn routes() -> OpenApiRouter<Arc<EventsApi>> {
     OpenApiRouter::new().routes(routes!(connect))
 }
 
-/// Browsers cannot set headers on a WebSocket, so they name key and tenant as protocols. These become the headers that others send.
+/// Browsers cannot set headers on a WebSocket, so they pass the API key and tenant as subprotocols. Copies those into
+/// the usual headers.
 pub fn headers_from_protocols(headers: &mut HeaderMap) {
     let offered = headers.get_all(header::SEC_WEBSOCKET_PROTOCOL).iter().filter_map(|value| value.to_str().ok());
     let offered: Vec<String> =
@@ -97,112 +97,115 @@ async fn connect(
         Problem::malformed("this path requires a WebSocket upgrade; for plain HTTP, use /api/v1/dnc/events")
     })?;
     let subscriber = Subscriber::new(&api.events, &call, tenant, "websocket").map_err(parameter_problem)?;
-    // Small buffers, for there are thousands of them; each message is written at once.
+    // Keep the buffers small, because there are thousands of connections. Each message is written immediately.
     let upgrade = upgrade
         .read_buffer_size(1 << 10)
         .write_buffer_size(0)
-        .max_message_size(MAX_REQUEST)
-        .max_frame_size(MAX_REQUEST);
-    let upgrade = upgrade.protocols([CLOUD_EVENTS]);
+        .max_message_size(MAX_REQUEST_BYTES)
+        .max_frame_size(MAX_REQUEST_BYTES);
+    let upgrade = upgrade.protocols([CLOUD_EVENTS_PROTOCOL]);
     let is_strict = upgrade.selected_protocol().is_some();
     Ok(upgrade
-        .on_upgrade(move |socket| Box::pin(Conversation { socket, is_strict, cursor: String::new() }.run(subscriber))))
+        .on_upgrade(move |socket| Box::pin(Connection { socket, is_strict, cursor: String::new() }.run(subscriber))))
 }
 
-async fn answer(subscriber: &mut Subscriber, request: &[u8]) -> Message {
+async fn handle_request(subscriber: &mut Subscriber, request: &[u8]) -> Message {
     let subscription = &mut subscriber.subscription;
-    let answered = match serde_json::from_slice(request) {
-        Ok(Request::Subscribe { filters, cursor }) => {
+    let result = match serde_json::from_slice(request) {
+        Ok(ClientMessage::Subscribe { filters, cursor }) => {
             Box::pin(subscription.set(&v1::SubscribeRequest { filter: filters, cursor: cursor.unwrap_or_default() }))
                 .await
         }
-        Ok(Request::Unsubscribe) => Ok(subscription.unset()),
-        Ok(Request::Ping) => Ok(subscription.say("dnc.stream.pong", json!({}))),
+        Ok(ClientMessage::Unsubscribe) => Ok(subscription.unset()),
+        Ok(ClientMessage::Ping) => Ok(subscription.control_message("dnc.stream.pong", json!({}))),
         Err(_) => {
-            let form = r#"must be JSON such as {"type": "subscribe", "filters": {"event_types": [], "phone_patterns": [], "providers": [], "severities": []}}"#;
-            Err(Invalid::new("message", form).into())
+            let usage = r#"must be JSON such as {"type": "subscribe", "filters": {"event_types": [], "phone_patterns": [], "providers": [], "severities": []}}"#;
+            Err(InvalidField::new("message", usage).into())
         }
     };
-    answered.unwrap_or_else(|why| {
-        let reason = why.reason();
+    result.unwrap_or_else(|error| {
+        let reason = error.reason();
         let data = json!({
-            "code": Problem::of(&why).code(),
+            "code": Problem::from_failure(&error).code(),
             "reason": reason.code,
             "params": reason.params,
-            "message": why.to_string(),
+            "message": error.to_string(),
         });
-        let mut refusal = subscription.say("dnc.stream.error", data);
-        // Whoever keeps the cursor of each message must not lose the one that was refused.
-        refusal.cursor.clear();
-        refusal
+        let mut rejection = subscription.control_message("dnc.stream.error", data);
+        // Send no cursor. A client that saves every message's cursor would overwrite the one in its rejected request.
+        rejection.cursor.clear();
+        rejection
     })
 }
 
-// === impl Conversation ===
+// === impl Connection ===
 
-impl Conversation {
+impl Connection {
     async fn run(mut self, mut subscriber: Subscriber) {
-        let Err(Some(why)) = self.converse(&mut subscriber).await else { return };
-        let code = match why {
-            Closing::Shutdown => 1012,
-            Closing::KeyEnded => 4401,
-            Closing::Slow => 4408,
-            Closing::Flood => 4429,
+        let Err(Some(reason)) = self.serve(&mut subscriber).await else { return };
+        let code = match reason {
+            StreamCloseReason::Shutdown => 1012,
+            StreamCloseReason::KeyInvalidated => 4401,
+            StreamCloseReason::Slow => 4408,
+            StreamCloseReason::Flood => 4429,
         };
-        let last = subscriber.closing(why, std::mem::take(&mut self.cursor));
-        let farewell = async {
-            self.tell(last).await?;
-            self.send(Frame::Close(Some(CloseFrame { code, reason: why.as_str().into() }))).await
+        let last_message = subscriber.closing_message(reason, std::mem::take(&mut self.cursor));
+        let close = async {
+            self.send_message(last_message).await?;
+            self.send_frame(Frame::Close(Some(CloseFrame { code, reason: reason.as_str().into() }))).await
         };
-        let _ = timeout(if why == Closing::Slow { SLOW } else { FAREWELL }, farewell).await;
+        let _ = timeout(if reason == StreamCloseReason::Slow { SEND_TIMEOUT } else { CLOSE_TIMEOUT }, close).await;
     }
 
-    /// Ends with why the router ends it; with nothing if the subscriber has left.
-    async fn converse(&mut self, subscriber: &mut Subscriber) -> Result<(), Option<Closing>> {
-        let mut pings = interval_at(Instant::now() + PING.mul_f64(rand::random_range(0.5..1.0)), PING);
-        let (mut unanswered, mut requests, mut has_subscribed) = (0, 0, false);
+    /// Serves the connection until it ends. Returns `Err(Some(reason))` if the router closes it, or `Err(None)` if the
+    /// client disconnected.
+    async fn serve(&mut self, subscriber: &mut Subscriber) -> Result<(), Option<StreamCloseReason>> {
+        let mut pings =
+            interval_at(Instant::now() + PING_INTERVAL.mul_f64(rand::random_range(0.5..1.0)), PING_INTERVAL);
+        let (mut missed_pings, mut requests, mut has_subscribed) = (0, 0, false);
         loop {
             tokio::select! {
                 frame = self.socket.recv() => {
-                    (unanswered, requests) = (0, requests + 1);
+                    (missed_pings, requests) = (0, requests + 1);
                     match frame.and_then(Result::ok).ok_or(None)? {
-                        _ if requests > MAX_REQUESTS => return Err(Some(Closing::Flood)),
+                        _ if requests > MAX_REQUESTS_PER_INTERVAL => return Err(Some(StreamCloseReason::Flood)),
                         request @ (Frame::Text(_) | Frame::Binary(_)) => {
-                            let mut message = answer(subscriber, &request.into_data()).await;
+                            let mut message = handle_request(subscriber, &request.into_data()).await;
                             has_subscribed |= message.kind() == "dnc.stream.subscribed";
                             if !has_subscribed {
                                 message.cursor.clear();
                             }
-                            self.tell(message).await?;
+                            self.send_message(message).await?;
                         }
                         Frame::Ping(_) | Frame::Pong(_) | Frame::Close(_) => {}
                     }
                 }
                 _ = pings.tick() => {
-                    if unanswered == 2 {
-                        return Err(Some(Closing::Slow));
+                    if missed_pings == 2 {
+                        return Err(Some(StreamCloseReason::Slow));
                     }
-                    (unanswered, requests) = (unanswered + 1, 0);
-                    self.send(Frame::Ping(Default::default())).await?;
+                    (missed_pings, requests) = (missed_pings + 1, 0);
+                    self.send_frame(Frame::Ping(Default::default())).await?;
                 }
-                // Until then a bookmark would take the place of the cursor that they are about to show.
+                // Drop messages until the client subscribes. A bookmark (a cursor-only event) would overwrite the
+                // cursor that it is about to send.
                 message = subscriber.next() => match message? {
-                    message if has_subscribed => self.tell(message).await?,
+                    message if has_subscribed => self.send_message(message).await?,
                     _ => {}
                 },
             }
         }
     }
 
-    async fn tell(&mut self, message: Message) -> Result<(), Option<Closing>> {
-        self.send(Frame::text(if self.is_strict { message.json() } else { message.loose_json() })).await?;
+    async fn send_message(&mut self, message: Message) -> Result<(), Option<StreamCloseReason>> {
+        self.send_frame(Frame::text(if self.is_strict { message.json() } else { message.compat_json() })).await?;
         if !message.cursor.is_empty() {
             self.cursor = message.cursor;
         }
         Ok(())
     }
 
-    async fn send(&mut self, frame: Frame) -> Result<(), Option<Closing>> {
-        timeout(SLOW, self.socket.send(frame)).await.map_err(|_| Closing::Slow)?.map_err(|_| None)
+    async fn send_frame(&mut self, frame: Frame) -> Result<(), Option<StreamCloseReason>> {
+        timeout(SEND_TIMEOUT, self.socket.send(frame)).await.map_err(|_| StreamCloseReason::Slow)?.map_err(|_| None)
     }
 }

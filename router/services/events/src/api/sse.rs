@@ -1,4 +1,4 @@
-//! Events as server-sent events.
+//! Streams events over HTTP as server-sent events (SSE).
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use utoipa_axum::routes;
 use crate::EventsApi;
 use crate::api::subscriber::Subscriber;
 
-/// The routes.
+/// Returns the SSE route, with the event schema for the OpenAPI document.
 pub fn routes() -> OpenApiRouter<Arc<EventsApi>> {
     #[derive(OpenApi)]
     #[openapi(components(schemas(super::schema::CloudEvent)))]
@@ -36,7 +36,8 @@ pub fn is_event_source(request: &Request) -> bool {
         && request.headers().get(header::ACCEPT).is_some_and(|accepted| accepted == EVENT_STREAM)
 }
 
-/// An `EventSource` never reconnects after an error status, so a temporary fault becomes an empty stream with a delay.
+/// An `EventSource` never reconnects after an error status, so this turns a temporary error into an empty stream with a
+/// retry delay.
 pub fn retry_if_temporary(response: Response) -> Response {
     if !matches!(response.status().as_u16(), 408 | 429 | 502..=504) {
         return response;
@@ -50,15 +51,16 @@ pub fn retry_if_temporary(response: Response) -> Response {
     Response::from_parts(head, body.into())
 }
 
-/// Reads parameters that may be repeated, unless one is unknown. Patterns can hold commas, and the others can be lists.
-fn read(query: &str) -> Option<v1::SubscribeRequest> {
+/// Parses the query string, or returns `None` for an unknown parameter. Filter parameters may repeat, and may be
+/// comma-separated lists, except `phone_patterns`, because a pattern can contain commas.
+fn parse_query(query: &str) -> Option<v1::SubscribeRequest> {
     let (mut filter, mut cursor) = (v1::EventFilter::default(), String::new());
     for (name, value) in form_urlencoded::parse(query.as_bytes()) {
-        let words = value.split(',').filter(|word| !word.is_empty()).map(String::from);
+        let items = value.split(',').filter(|item| !item.is_empty()).map(String::from);
         match &*name {
-            "event_types" => filter.event_types.extend(words),
-            "providers" => filter.providers.extend(words),
-            "severities" => filter.severities.extend(words),
+            "event_types" => filter.event_types.extend(items),
+            "providers" => filter.providers.extend(items),
+            "severities" => filter.severities.extend(items),
             "phone_patterns" => filter.phone_patterns.extend((!value.is_empty()).then(|| value.to_string())),
             "cursor" => cursor = value.to_string(),
             _ => return None,
@@ -102,17 +104,17 @@ async fn subscribe(
     RawQuery(query): RawQuery,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let mut asked = read(&query.unwrap_or_default()).ok_or_else(|| {
+    let mut request = parse_query(&query.unwrap_or_default()).ok_or_else(|| {
         Problem::malformed(
             "unknown query parameter; expected event_types, phone_patterns, providers, severities or cursor",
         )
     })?;
-    if let Some(last) = headers.get("last-event-id").filter(|last| !last.is_empty()) {
-        asked.cursor = String::from_utf8_lossy(last.as_bytes()).into();
+    if let Some(last_id) = headers.get("last-event-id").filter(|last_id| !last_id.is_empty()) {
+        request.cursor = String::from_utf8_lossy(last_id.as_bytes()).into();
     }
     let subscriber = Subscriber::new(&api.events, &call, tenant, "sse").map_err(parameter_problem)?;
-    let messages = subscriber.stream(&asked).await.map_err(Problem::in_parameters)?;
-    // Without an `event` line, so that `onmessage` has them all.
+    let messages = subscriber.stream(&request).await.map_err(Problem::in_parameters)?;
+    // Omit the `event` line, so that the client's `onmessage` handler receives every type.
     let lines =
         messages.map(|message| Ok::<_, Infallible>(format!("id: {}\ndata: {}\n\n", message.cursor, message.json())));
     let headers = [(header::CONTENT_TYPE.as_str(), EVENT_STREAM), ("x-accel-buffering", "no")];

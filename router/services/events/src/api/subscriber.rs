@@ -1,4 +1,5 @@
-//! Somebody who has come for events by any door: until when they are served, and the records of their coming and going.
+//! A client of the event stream on any transport (gRPC, SSE or WebSocket). Decides when its stream closes, and writes
+//! the opening and closing to the audit log.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,100 +17,118 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 
-use crate::{Closing, Error, Events, Message, Subscription};
+use crate::{Error, Events, Message, StreamCloseReason, Subscription};
 
-/// Who takes no message for so long is sent away.
-pub const SLOW: Duration = Duration::from_secs(10);
-/// Messages that wait for a door.
-const WAITING: usize = 8;
+/// A subscriber that accepts no message for this long is disconnected.
+pub const SEND_TIMEOUT: Duration = Duration::from_secs(10);
+/// The number of messages that are buffered for the transport.
+const CHANNEL_CAPACITY: usize = 8;
 
-/// A subscriber.
+/// A connected client of the event stream.
 pub struct Subscriber {
-    /// What they want.
+    /// The client's filter and read positions.
     pub subscription: Subscription,
     session: Option<Session>,
-    /// Comes when the router stops, or their key ends.
-    end: BoxFuture<'static, Closing>,
+    /// Resolves when the router shuts down, the client's API key expires or is revoked, or the key's tenant is
+    /// suspended.
+    close_signal: BoxFuture<'static, StreamCloseReason>,
     audit: Arc<dyn AuditSink>,
     tenant: TenantId,
-    by: Actor,
-    door: &'static str,
-    sent: u64,
-    closed: Option<Closing>,
+    actor: Actor,
+    transport: &'static str,
+    sent_count: u64,
+    close_reason: Option<StreamCloseReason>,
 }
 
 // === impl Subscriber ===
 
 impl Subscriber {
-    /// One who wants nothing yet.
-    pub fn new(events: &Events, call: &Call, tenant: TenantId, door: &'static str) -> dnc_api::Result<Subscriber> {
+    /// Admits a subscriber and writes an audit record. It receives no events until its filter is set.
+    pub fn new(events: &Events, call: &Call, tenant: TenantId, transport: &'static str) -> dnc_api::Result<Subscriber> {
         let subscription = events.subscribe(tenant, &call.principal()?)?;
         let session = call.ticket.session().cloned();
-        let (stop, key, cluster) = (call.stop.clone(), session.clone(), call.cluster.clone());
-        let key_ended = async move {
-            match key {
+        let (stop, key_session, cluster) = (call.stop.clone(), session.clone(), call.cluster.clone());
+        let key_invalidated = async move {
+            match key_session {
                 Some(session) if session.tenant().is_some() => tokio::select! {
-                    _ = session.ended() => {}
+                    _ = session.invalidated() => {}
                     () = suspended(&cluster, tenant) => {}
                 },
-                Some(session) => _ = session.ended().await,
+                Some(session) => _ = session.invalidated().await,
                 None => pending().await,
             }
         };
-        let end =
-            async move { stop.run_until_cancelled(key_ended).await.map_or(Closing::Shutdown, |()| Closing::KeyEnded) };
-        let (audit, by) = (Arc::clone(call.pipeline.audit()), actor::current());
-        audit.note(Some(tenant), &by, None, &Outcome::of("stream_opened").with("door", door));
-        Ok(Subscriber { subscription, session, end: end.boxed(), audit, tenant, by, door, sent: 0, closed: None })
+        let close_signal = async move {
+            stop.run_until_cancelled(key_invalidated)
+                .await
+                .map_or(StreamCloseReason::Shutdown, |()| StreamCloseReason::KeyInvalidated)
+        };
+        let (audit, actor) = (Arc::clone(call.pipeline.audit()), actor::current());
+        audit.record_action(Some(tenant), &actor, None, &Outcome::new("stream_opened").with("door", transport));
+        Ok(Subscriber {
+            subscription,
+            session,
+            close_signal: close_signal.boxed(),
+            audit,
+            tenant,
+            actor,
+            transport,
+            sent_count: 0,
+            close_reason: None,
+        })
     }
 
-    /// The next message, or why there is none. Nothing is lost if it is not waited for to the end.
-    pub async fn next(&mut self) -> Result<Message, Closing> {
+    /// Returns the next message, or the reason to close the stream. Cancel safe.
+    pub async fn next(&mut self) -> Result<Message, StreamCloseReason> {
         let message = tokio::select! {
             biased;
-            why = &mut self.end => return Err(why),
+            reason = &mut self.close_signal => return Err(reason),
             message = self.subscription.next() => message,
         };
         if self.session.as_ref().is_some_and(|session| session.recheck().is_err()) {
-            return Err(Closing::KeyEnded);
+            return Err(StreamCloseReason::KeyInvalidated);
         }
-        self.sent += 1;
+        self.sent_count += 1;
         Ok(message)
     }
 
-    /// The last message, with the cursor of the last one that was sent.
-    pub fn closing(&mut self, why: Closing, cursor: String) -> Message {
-        self.closed = Some(why);
-        let mut message = self.subscription.closing(why);
+    /// Builds the stream's final message. `cursor` is the cursor of the last message sent.
+    pub fn closing_message(&mut self, reason: StreamCloseReason, cursor: String) -> Message {
+        self.close_reason = Some(reason);
+        let mut message = self.subscription.closing_message(reason);
         message.cursor = cursor;
         message
     }
 
-    /// All that they ask for, for a door on which they say no more.
-    pub async fn stream(mut self, asked: &v1::SubscribeRequest) -> Result<impl Stream<Item = Message> + use<>, Error> {
-        let first = self.subscription.set(asked).await?;
-        let (door, messages) = mpsc::channel(WAITING);
+    /// Subscribes with `request` and returns the messages, for transports on which the client sends nothing further.
+    pub async fn stream(
+        mut self,
+        request: &v1::SubscribeRequest,
+    ) -> Result<impl Stream<Item = Message> + use<>, Error> {
+        let first = self.subscription.set(request).await?;
+        let (sender, messages) = mpsc::channel(CHANNEL_CAPACITY);
         let mut cursor = first.cursor.clone();
-        // A task of its own: a door that nobody reads asks for nothing, and would never let its subscriber go.
+        // Use a separate task. A stream that the client does not read is never polled, so it could never disconnect the
+        // subscriber.
         let last = tokio::spawn(async move {
-            let why = loop {
+            let reason = loop {
                 let next = tokio::select! {
-                    () = door.closed() => return None,
+                    () = sender.closed() => return None,
                     next = self.next() => next,
                 };
                 let message = match next {
                     Ok(message) => message,
-                    Err(why) => break why,
+                    Err(reason) => break reason,
                 };
-                let behind = message.cursor.clone();
-                match timeout(SLOW, door.send(message)).await {
-                    Ok(sent) => cursor = sent.map(|()| behind).ok()?,
-                    Err(_) => break Closing::Slow,
+                let next_cursor = message.cursor.clone();
+                match timeout(SEND_TIMEOUT, sender.send(message)).await {
+                    Ok(sent) => cursor = sent.map(|()| next_cursor).ok()?,
+                    Err(_) => break StreamCloseReason::Slow,
                 }
             };
-            Some(self.closing(why, cursor))
+            Some(self.closing_message(reason, cursor))
         });
-        let last = stream::once(last).filter_map(async |ended| ended.ok().flatten());
+        let last = stream::once(last).filter_map(async |result| result.ok().flatten());
         Ok(stream::iter([first]).chain(ReceiverStream::new(messages)).chain(last))
     }
 }
@@ -117,7 +136,7 @@ impl Subscriber {
 /// Resolves when the tenant is suspended.
 async fn suspended(cluster: &SharedCluster, tenant: TenantId) {
     let mut revisions = cluster.cache().subscribe();
-    while cluster.known().catalog.tenants.get(&tenant).is_none_or(|tenant| tenant.options.suspended.is_none()) {
+    while cluster.snapshot().catalog.tenants.get(&tenant).is_none_or(|tenant| tenant.options.suspended.is_none()) {
         if revisions.changed().await.is_err() {
             return pending().await;
         }
@@ -126,11 +145,16 @@ async fn suspended(cluster: &SharedCluster, tenant: TenantId) {
 
 impl Drop for Subscriber {
     fn drop(&mut self) {
-        let outcome = Outcome::of("stream_closed")
-            .with("door", self.door)
-            .with("opened_at", dnc_clock::time(self.by.at_ms))
-            .with("why", self.closed.map_or("left", Closing::as_str))
-            .with("messages", self.sent);
-        self.audit.note(Some(self.tenant), &Actor { key: self.by.key.clone(), ..actor::current() }, None, &outcome);
+        let outcome = Outcome::new("stream_closed")
+            .with("door", self.transport)
+            .with("opened_at", dnc_clock::format_rfc3339(self.actor.at_ms))
+            .with("why", self.close_reason.map_or("left", StreamCloseReason::as_str))
+            .with("messages", self.sent_count);
+        self.audit.record_action(
+            Some(self.tenant),
+            &Actor { key: self.actor.key.clone(), ..actor::current() },
+            None,
+            &outcome,
+        );
     }
 }

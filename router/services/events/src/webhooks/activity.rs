@@ -1,14 +1,15 @@
-//! The last message and the last refusal of each inbound webhook. Routers collect them in memory, and merge them into one cell.
+//! Tracks the last message and the last rejected request of each inbound webhook. Routers buffer these in memory, and
+//! merge them into one cell (a shared value in shard 0).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use dnc_clock::now_ms;
-use dnc_cluster::{can_answer, cells};
+use dnc_cluster::{can_serve, cells};
 use dnc_core::catalog::Catalog;
 use dnc_core::cell::CellName;
 use dnc_core::ids::RequestId;
-use dnc_core::registry::MAX_NAME;
+use dnc_core::registry::MAX_NAME_LEN;
 use dnc_core::release::TENANT_ISOLATION;
 use dnc_core::webhook::Direction;
 use parking_lot::Mutex;
@@ -17,106 +18,112 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::Webhooks;
-use super::replies::Meaning;
+use super::replies::ReplyIntent;
 use crate::telemetry;
 
-/// The time between writes. Strangers can cause refusals, but no more writes than this.
-const EVERY: Duration = Duration::from_secs(1);
-/// The paths that are remembered while the router has no catalog.
-const MAX_EARLY: usize = 64;
+/// Unauthenticated clients can cause rejections, but never more than one write per interval.
+const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
+/// The most webhook paths that are tracked while the router has no catalog.
+const MAX_UNRESOLVED_PATHS: usize = 64;
 
-/// What happened at one webhook. Times are in milliseconds since 1970.
+/// The recent activity of one inbound webhook. Times are Unix milliseconds.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Activity {
-    /// When, and what it was.
+    /// The time and classification of the last message.
     pub last_message: Option<(u64, String)>,
-    /// When, and why.
+    /// The time and reason of the last rejected request.
     pub last_refusal: Option<(u64, String)>,
     pub refusals: u64,
 }
 
-/// By webhook.
+/// Activity by webhook ID.
 pub type Activities = BTreeMap<RequestId, Activity>;
 
-/// What this router has not written yet.
+/// Activity that this router has not flushed yet.
 #[derive(Default)]
-pub struct Unwritten {
-    known: Mutex<Activities>,
-    /// By the names of tenant and webhook.
-    early: Mutex<BTreeMap<(String, String), Activity>>,
+pub struct ActivityBuffer {
+    by_id: Mutex<Activities>,
+    /// Rejections from before the catalog was loaded, by tenant name and webhook name.
+    unresolved: Mutex<BTreeMap<(String, String), Activity>>,
 }
 
 impl Activity {
-    fn add(&mut self, other: &Activity) {
+    fn merge(&mut self, other: &Activity) {
         self.last_message = self.last_message.take().max(other.last_message.clone());
         self.last_refusal = self.last_refusal.take().max(other.last_refusal.clone());
         self.refusals += other.refusals;
     }
 }
 
-impl Unwritten {
-    pub fn note_message(&self, webhook: RequestId, meaning: Meaning) {
-        self.known.lock().entry(webhook).or_default().last_message = Some((now_ms(), meaning.as_str().into()));
+impl ActivityBuffer {
+    pub fn record_message(&self, webhook: RequestId, intent: ReplyIntent) {
+        self.by_id.lock().entry(webhook).or_default().last_message = Some((now_ms(), intent.as_str().into()));
     }
 
-    /// A request to a name that the tenant does not have may have been meant for any of its inbound webhooks.
-    fn note(&self, catalog: &Catalog, (tenant, name): (&str, &str), mut activity: Activity) {
+    /// Adds activity to the named webhook. An unknown name counts against all of the tenant's inbound webhooks, because
+    /// the request may have been meant for any of them.
+    fn record_by_name(&self, catalog: &Catalog, (tenant, name): (&str, &str), mut activity: Activity) {
         let Some(tenant) = catalog.tenant_named(tenant) else { return };
         let inbound =
             || tenant.webhooks.iter().filter(|(_, webhook)| matches!(webhook.direction, Direction::Inbound(_)));
-        let is_known = inbound().any(|(own, _)| own == name);
-        if let Some((_, why)) = activity.last_refusal.as_mut().filter(|_| !is_known) {
-            *why = "a request named a webhook that this tenant does not have".into();
+        let is_known = inbound().any(|(candidate, _)| candidate == name);
+        if let Some((_, reason)) = activity.last_refusal.as_mut().filter(|_| !is_known) {
+            *reason = "a request named a webhook that this tenant does not have".into();
         }
-        for (_, webhook) in inbound().filter(|(own, _)| !is_known || *own == name) {
-            self.known.lock().entry(webhook.id).or_default().add(&activity);
+        for (_, webhook) in inbound().filter(|(candidate, _)| !is_known || *candidate == name) {
+            self.by_id.lock().entry(webhook.id).or_default().merge(&activity);
         }
     }
 }
 
 impl Webhooks {
-    /// Counts a rejected request to an inbound webhook. `why` must not repeat anything from the request.
-    pub fn note_refusal(&self, tenant: &str, name: &str, why: String) {
+    /// Counts a rejected request to an inbound webhook. `reason` must not quote anything from the request.
+    pub fn record_rejection(&self, tenant: &str, name: &str, reason: String) {
         telemetry::inbound("refused");
-        let (known, activity) =
-            (self.cluster.known(), Activity { last_refusal: Some((now_ms(), why)), refusals: 1, last_message: None });
-        if can_answer(&known.catalog) {
-            return self.activity.note(&known.catalog, (tenant, name), activity);
+        let (snapshot, activity) = (
+            self.cluster.snapshot(),
+            Activity { last_refusal: Some((now_ms(), reason)), refusals: 1, last_message: None },
+        );
+        if can_serve(&snapshot.catalog) {
+            return self.activity.record_by_name(&snapshot.catalog, (tenant, name), activity);
         }
-        let (mut early, names) = (self.activity.early.lock(), (tenant.to_owned(), name.to_owned()));
-        if tenant.len().max(name.len()) <= MAX_NAME && (early.len() < MAX_EARLY || early.contains_key(&names)) {
-            early.entry(names).or_default().add(&activity);
+        let (mut unresolved, names) = (self.activity.unresolved.lock(), (tenant.to_owned(), name.to_owned()));
+        if tenant.len().max(name.len()) <= MAX_NAME_LEN
+            && (unresolved.len() < MAX_UNRESOLVED_PATHS || unresolved.contains_key(&names))
+        {
+            unresolved.entry(names).or_default().merge(&activity);
         }
     }
 
-    /// Writes this router's inbound activity, until `stop`.
-    pub async fn keep_recording(self, stop: CancellationToken) {
-        while stop.run_until_cancelled(sleep(EVERY)).await.is_some() {
-            let known = self.cluster.known();
-            if !can_answer(&known.catalog) || known.catalog.level < TENANT_ISOLATION {
+    /// Periodically flushes this router's inbound activity until `stop` is canceled.
+    pub async fn run_activity_flusher(self, stop: CancellationToken) {
+        while stop.run_until_cancelled(sleep(FLUSH_INTERVAL)).await.is_some() {
+            let current = self.cluster.snapshot();
+            if !can_serve(&current.catalog) || current.catalog.level < TENANT_ISOLATION {
                 continue;
             }
-            let early = std::mem::take(&mut *self.activity.early.lock());
-            early
-                .into_iter()
-                .for_each(|((tenant, name), activity)| self.activity.note(&known.catalog, (&tenant, &name), activity));
-            let unwritten = std::mem::take(&mut *self.activity.known.lock());
-            if !unwritten.is_empty()
-                && stop.run_until_cancelled(self.record(&known.catalog, &unwritten)).await != Some(true)
+            let unresolved = std::mem::take(&mut *self.activity.unresolved.lock());
+            unresolved.into_iter().for_each(|((tenant, name), activity)| {
+                self.activity.record_by_name(&current.catalog, (&tenant, &name), activity)
+            });
+            let pending = std::mem::take(&mut *self.activity.by_id.lock());
+            if !pending.is_empty()
+                && stop.run_until_cancelled(self.flush_activity(&current.catalog, &pending)).await != Some(true)
             {
-                let mut known = self.activity.known.lock();
-                unwritten.iter().for_each(|(id, activity)| known.entry(*id).or_default().add(activity));
+                let mut current = self.activity.by_id.lock();
+                pending.iter().for_each(|(id, activity)| current.entry(*id).or_default().merge(activity));
             }
         }
     }
 
-    async fn record(&self, catalog: &Catalog, unwritten: &Activities) -> bool {
-        let Ok((version, mut all)) = cells::read::<Activities>(&self.cluster, CellName::InboundActivity).await else {
+    async fn flush_activity(&self, catalog: &Catalog, pending: &Activities) -> bool {
+        let Ok((version, mut stored)) = cells::read::<Activities>(&self.cluster, CellName::InboundActivity).await
+        else {
             return false;
         };
-        unwritten.iter().for_each(|(id, activity)| all.entry(*id).or_default().add(activity));
+        pending.iter().for_each(|(id, activity)| stored.entry(*id).or_default().merge(activity));
         let existing = catalog.tenants.values().flat_map(|tenant| tenant.webhooks.values());
-        let all: Activities = existing.filter_map(|webhook| all.remove_entry(&webhook.id)).collect();
-        cells::replace(&self.cluster, CellName::InboundActivity, version, &all).await == Ok(true)
+        let stored: Activities = existing.filter_map(|webhook| stored.remove_entry(&webhook.id)).collect();
+        cells::compare_and_swap(&self.cluster, CellName::InboundActivity, version, &stored).await == Ok(true)
     }
 }

@@ -1,4 +1,5 @@
-//! Runs the deliveries on the router that holds their lease. One cell stores the holder and each webhook's progress.
+//! Runs the delivery tasks of all outbound webhooks on the one router that holds the delivery lease. One cell (a
+//! versioned value in shard 0) stores the lease holder and each webhook's progress.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -20,97 +21,98 @@ use super::Webhooks;
 use super::deliver::Delivery;
 use crate::telemetry;
 
-/// How often the cell is replaced, or looked at by the others.
-const EVERY: Duration = Duration::from_secs(1);
-/// The duration of the lease.
-const TAKE_OVER: Duration = Duration::from_secs(10);
-/// The time without a running delivery after which a webhook is failing. It is longer than a takeover or an election.
-pub const STALLED: Duration = Duration::from_secs(30);
+/// How often the lease holder rewrites the cell, and how often other routers read it.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const LEASE_DURATION: Duration = Duration::from_secs(10);
+/// A webhook is reported as failing after this long without a running delivery task. Longer than a takeover or an
+/// election.
+pub const STALL_THRESHOLD: Duration = Duration::from_secs(30);
 
-/// What the cell holds.
+/// The value of the deliveries cell.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Deliveries {
-    /// Tells the router that delivers from others; none if it has let go.
+    /// The lease ID of the router that is delivering. `None` if it has released the lease.
     by: Option<u64>,
-    /// The newest catalog by which webhooks were found to be gone.
+    /// The latest catalog revision at which deleted webhooks were pruned from `progress`.
     revision: u64,
-    pub progress: BTreeMap<RequestId, Progress>,
+    pub progress: BTreeMap<RequestId, DeliveryProgress>,
 }
 
-/// How far a webhook has come.
+/// The delivery progress of one webhook. Parked events are those set aside for retries after the target rejected them.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Progress {
-    /// All events before it were taken; empty at first.
+pub struct DeliveryProgress {
+    /// All events before this cursor have been delivered, parked or skipped. Initially empty.
     pub cursor: String,
     pub delivered: u64,
-    pub failing: Option<Failing>,
-    /// The most events that wait, and the time of the oldest that is being sent, or 0.
+    pub failing: Option<OngoingFailure>,
+    /// An upper bound on the undelivered events. `oldest_ms` is the time of the oldest one being sent, or 0.
     pub backlog: u64,
     pub oldest_ms: u64,
     pub parked: u64,
-    /// When opt-out events were found to be missing, or 0.
+    /// When a loss of opt-out events was detected, or 0.
     pub missed_ms: u64,
     /// The last replay that was started.
     pub replay: Option<RequestId>,
     pub resync: Option<Resync>,
-    /// Why the resync does not advance.
-    pub resync_failing: Option<Failing>,
-    /// When a rejected event last found no room among the parked ones, or 0. A resync makes up for it.
+    /// Set while the resync cannot advance.
+    pub resync_failing: Option<OngoingFailure>,
+    /// When a rejected event was last dropped because too many were parked, or 0. A resync makes up for the loss.
     pub overflow_ms: u64,
 }
 
-/// How far a resync has come.
+/// The progress of a resync, which resends all active opt-outs.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Resync {
     pub id: RequestId,
     pub began_ms: u64,
-    /// The cursor of the search; `None` when it is complete.
+    /// The cursor of the next page of opt-outs. `None` once the resync is complete.
     pub next_page: Option<String>,
 }
 
-/// Why a target takes nothing.
+/// An ongoing delivery failure, with its start time and latest error message (`why`).
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Failing {
-    /// The edition of the webhook that fails: one that is changed or resumed begins anew.
+pub struct OngoingFailure {
+    /// The resource version of the failing webhook. Changing or resuming the webhook resets the failure.
     pub edition: u64,
     pub since_ms: u64,
     pub why: String,
 }
 
-/// All outbound webhooks.
-fn outbound(catalog: &Catalog) -> impl Iterator<Item = (TenantId, &String, &Webhook, &Outbound)> {
-    let all = catalog.tenants.values().flat_map(|tenant| tenant.webhooks.iter().map(|one| (tenant.id, one)));
+/// Iterates over the outbound webhooks of all tenants.
+fn outbound_webhooks(catalog: &Catalog) -> impl Iterator<Item = (TenantId, &String, &Webhook, &Outbound)> {
+    let all = catalog.tenants.values().flat_map(|tenant| tenant.webhooks.iter().map(|entry| (tenant.id, entry)));
     all.filter_map(|(tenant, (name, webhook))| match &webhook.direction {
-        Direction::Outbound(to) => Some((tenant, name, webhook, to)),
+        Direction::Outbound(outbound) => Some((tenant, name, webhook, outbound)),
         Direction::Inbound(_) => None,
     })
 }
 
-fn measure(active: &[&Progress], paused: usize) {
+fn update_metrics(active: &[&DeliveryProgress], paused: usize) {
     telemetry::webhooks(
         "failing",
-        active.iter().filter(|it| it.failing.is_some() || it.resync_failing.is_some()).count(),
+        active.iter().filter(|progress| progress.failing.is_some() || progress.resync_failing.is_some()).count(),
     );
-    telemetry::webhooks("missed_events", active.iter().filter(|it| it.missed_ms > 0).count());
+    telemetry::webhooks("missed_events", active.iter().filter(|progress| progress.missed_ms > 0).count());
     telemetry::webhooks("paused", paused);
-    let oldest_ms = active.iter().map(|it| it.oldest_ms).filter(|ms| *ms > 0).min();
+    let oldest_ms = active.iter().map(|progress| progress.oldest_ms).filter(|ms| *ms > 0).min();
     let age_s = oldest_ms.map_or(0, |ms| dnc_clock::now_ms().saturating_sub(ms) / 1_000);
     telemetry::webhook_backlog(
-        active.iter().map(|it| it.backlog).sum(),
+        active.iter().map(|progress| progress.backlog).sum(),
         age_s,
-        active.iter().map(|it| it.parked).sum(),
+        active.iter().map(|progress| progress.parked).sum(),
     );
 }
 
 // === impl Deliveries ===
 
 impl Deliveries {
-    /// Forgets the webhooks that are gone, unless the catalog is too old to say; and gives a copy.
-    fn tidied(&mut self, catalog: &Catalog) -> Deliveries {
+    /// Removes the progress of deleted webhooks, unless `catalog` is outdated, and returns a copy.
+    fn prune_and_clone(&mut self, catalog: &Catalog) -> Deliveries {
         if catalog.revision > self.revision {
-            let there: BTreeSet<RequestId> = outbound(catalog).map(|(_, _, webhook, _)| webhook.id).collect();
-            self.progress.retain(|id, _| there.contains(id));
+            let existing: BTreeSet<RequestId> =
+                outbound_webhooks(catalog).map(|(_, _, webhook, _)| webhook.id).collect();
+            self.progress.retain(|id, _| existing.contains(id));
             self.revision = catalog.revision;
         }
         self.clone()
@@ -120,45 +122,60 @@ impl Deliveries {
 // === impl Webhooks ===
 
 impl Webhooks {
-    /// Delivers whenever no other router does, until `stop`. A router without a secret key only watches the cell.
-    pub async fn keep_delivering(self, stop: CancellationToken) {
-        let mut lease = Lease::new(TAKE_OVER);
+    /// Delivers events whenever no other router holds the lease, until `stop` is canceled. A router without a secret
+    /// key only watches the cell.
+    pub async fn run_dispatcher(self, stop: CancellationToken) {
+        let mut lease = Lease::new(LEASE_DURATION);
         while !stop.is_cancelled() {
-            let look = async {
-                if self.cluster.wait_for(TAKE_OVER, |catalog| outbound(catalog).next().is_some()).await.is_err() {
+            let read_cell = async {
+                if self
+                    .cluster
+                    .wait_for(LEASE_DURATION, |catalog| outbound_webhooks(catalog).next().is_some())
+                    .await
+                    .is_err()
+                {
                     self.lease_watch.reset();
                     return None;
                 }
                 cells::read::<Deliveries>(&self.cluster, CellName::Deliveries).await.ok()
             };
-            if let Some((version, cell)) = stop.run_until_cancelled(look).await.flatten() {
-                let status = lease.status(cell.by, self.lease_watch.observe(version));
-                if self.secrets.are_there() && status != Status::Taken {
-                    self.deliver_all(&mut lease, version, cell, &stop).await;
-                    measure(&[], 0);
+            if let Some((version, deliveries)) = stop.run_until_cancelled(read_cell).await.flatten() {
+                let status = lease.status(deliveries.by, self.lease_watch.observe(version));
+                if self.secrets.has_key() && status != Status::Taken {
+                    self.deliver_all(&mut lease, version, deliveries, &stop).await;
+                    update_metrics(&[], 0);
                 }
             }
-            stop.run_until_cancelled(sleep(EVERY)).await;
+            stop.run_until_cancelled(sleep(POLL_INTERVAL)).await;
         }
     }
 
-    /// Since when no router has delivered, if this version of the cell is the current one.
+    /// Returns when deliveries stalled, if the cell has been at `version` for at least `STALL_THRESHOLD`.
     pub(super) fn stalled_since_ms(&self, version: u64) -> Option<u64> {
-        self.lease_watch.sighting(version).filter(|seen| seen.at.elapsed() >= STALLED).map(|seen| seen.at_ms)
+        self.lease_watch
+            .sighting(version)
+            .filter(|observed| observed.at.elapsed() >= STALL_THRESHOLD)
+            .map(|observed| observed.at_ms)
     }
 
-    /// Delivers for as long as it can replace the cell, and there is a webhook.
-    async fn deliver_all(&self, lease: &mut Lease, first_version: u64, cell: Deliveries, stop: &CancellationToken) {
-        let cell = Arc::new(Mutex::new(Deliveries { by: Some(lease.id()), ..cell }));
+    /// Runs the delivery tasks for as long as this router can renew the lease and an outbound webhook exists.
+    async fn deliver_all(
+        &self,
+        lease: &mut Lease,
+        first_version: u64,
+        deliveries: Deliveries,
+        stop: &CancellationToken,
+    ) {
+        let deliveries = Arc::new(Mutex::new(Deliveries { by: Some(lease.id()), ..deliveries }));
         let (mut tasks, mut running) = (JoinSet::new(), HashMap::<(RequestId, u64), AbortHandle>::new());
         for version in first_version.. {
-            if stop.is_cancelled() || outbound(&self.cluster.known().catalog).next().is_none() {
+            if stop.is_cancelled() || outbound_webhooks(&self.cluster.snapshot().catalog).next().is_none() {
                 tasks.shutdown().await;
-                cell.lock().by = None;
+                deliveries.lock().by = None;
             }
-            let now = cell.lock().tidied(&self.cluster.known().catalog);
+            let current = deliveries.lock().prune_and_clone(&self.cluster.snapshot().catalog);
             let write = async {
-                let replaced = cells::replace(&self.cluster, CellName::Deliveries, version, &now).await;
+                let replaced = cells::compare_and_swap(&self.cluster, CellName::Deliveries, version, &current).await;
                 if replaced == Ok(true) { Ok(()) } else { Err(()) }
             };
             let is_held = if version == first_version {
@@ -166,29 +183,31 @@ impl Webhooks {
             } else {
                 lease.renew(write).await.is_ok()
             };
-            if !is_held || now.by.is_none() {
+            if !is_held || current.by.is_none() {
                 return;
             }
-            let known = self.cluster.known();
-            let mut before = std::mem::take(&mut running);
+            let snapshot = self.cluster.snapshot();
+            let mut previous = std::mem::take(&mut running);
             let (mut active, mut paused) = (Vec::new(), 0);
-            for (tenant, name, webhook, to) in outbound(&known.catalog) {
-                let edition = (webhook.id, webhook.edition);
-                if to.paused.is_some() {
+            for (tenant, name, webhook, outbound) in outbound_webhooks(&snapshot.catalog) {
+                let task_key = (webhook.id, webhook.edition);
+                if outbound.paused.is_some() {
                     paused += 1;
                     continue;
                 }
-                active.extend(now.progress.get(&webhook.id));
-                let task = before.remove(&edition).filter(|task| !task.is_finished()).unwrap_or_else(|| {
-                    let (name, webhook, to, cell) = (name.clone(), webhook.clone(), to.clone(), Arc::clone(&cell));
-                    tasks.spawn(Delivery { webhooks: self.clone(), tenant, name, webhook, to, cell }.run())
+                active.extend(current.progress.get(&webhook.id));
+                let task = previous.remove(&task_key).filter(|task| !task.is_finished()).unwrap_or_else(|| {
+                    let (name, webhook, outbound, deliveries) =
+                        (name.clone(), webhook.clone(), outbound.clone(), Arc::clone(&deliveries));
+                    tasks.spawn(Delivery { webhooks: self.clone(), tenant, name, webhook, outbound, deliveries }.run())
                 });
-                running.insert(edition, task);
+                running.insert(task_key, task);
             }
-            before.values().for_each(AbortHandle::abort);
+            previous.values().for_each(AbortHandle::abort);
             while tasks.try_join_next().is_some() {}
-            measure(&active, paused);
-            let changed = self.cluster.wait_for(EVERY, |now| now.view_revision != known.catalog.view_revision);
+            update_metrics(&active, paused);
+            let changed =
+                self.cluster.wait_for(POLL_INTERVAL, |current| current.view_revision != snapshot.catalog.view_revision);
             stop.run_until_cancelled(changed).await;
         }
     }

@@ -1,124 +1,140 @@
-//! Text replies become opt-outs or reviews, and are forwarded. A START removes no opt-out: it is no consent to be called.
+//! Turns inbound text replies into opt-outs or reviews, and forwards the requests to the customer. START never removes
+//! an opt-out, because it is not consent to be called.
 
 use std::time::Duration;
 
 use dnc_clock::now_ms;
 use dnc_cluster::shares::Account;
-use dnc_cluster::{actor, can_answer};
-use dnc_core::command::ShardRefusal;
+use dnc_cluster::{actor, can_serve};
+use dnc_core::command::ShardRejection;
 use dnc_core::ids::{RequestId, TenantId};
-use dnc_core::suppression::MAX_TEXT;
+use dnc_core::suppression::MAX_TEXT_BYTES;
 use dnc_core::webhook::{Direction, Inbound, Provider, Webhook};
 use dnc_optouts::suppress::{self, Addition};
 use dnc_remote::http_cause;
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::providers::{Request, Text};
-use super::replies::{self, Meaning};
-use super::{Of, Webhooks};
-use crate::reviews::BY_TEXT;
+use super::providers::{InboundRequest, TextMessage};
+use super::replies::{self, ReplyIntent};
+use super::{WebhookSecretOwner, Webhooks};
+use crate::reviews::TEXT_OPT_OUT_REASON;
 use crate::{Error, Reviews, telemetry};
 
-/// Most digits of a short code.
-const SHORT_CODE: usize = 6;
-/// The time for the customer's URL. It must end before the request's own time limit.
-const FORWARD: Duration = Duration::from_secs(5);
-/// The largest TwiML response that is passed on, in bytes.
-const MAX_TWIML: usize = 64 << 10;
+const MAX_SHORT_CODE_DIGITS: usize = 6;
+/// The time limit for the customer's URL to respond. Must be shorter than the inbound request's own timeout.
+const FORWARD_TIMEOUT: Duration = Duration::from_secs(5);
+/// The largest TwiML response that is relayed to Twilio.
+const MAX_TWIML_BYTES: usize = 64 << 10;
 /// Marks a forwarded request, which is never forwarded again.
-const FORWARDED: &str = "x-dnc-forwarded";
+const FORWARDED_HEADER: &str = "x-dnc-forwarded";
 
-/// The response to a provider.
-pub enum Reply {
-    /// For Twilio.
+/// The response to an SMS provider.
+pub enum InboundResponse {
+    /// A TwiML document, for Twilio.
     Twiml(Vec<u8>),
-    /// For the others.
+    /// No content, for Telnyx and Bandwidth.
     Empty,
 }
 
 impl Webhooks {
-    /// Takes a request to an inbound webhook. When it returns, the opt-outs in it are acknowledged.
-    pub async fn receive(&self, tenant: &str, name: &str, request: Request<'_>) -> Result<Reply, Error> {
-        let known = self.cluster.known();
-        if !can_answer(&known.catalog) {
+    /// Handles a request to an inbound webhook. On success, all opt-outs in it are durable.
+    pub async fn receive(
+        &self,
+        tenant: &str,
+        name: &str,
+        request: InboundRequest<'_>,
+    ) -> Result<InboundResponse, Error> {
+        let snapshot = self.cluster.snapshot();
+        if !can_serve(&snapshot.catalog) {
             return Err(Error::NotReady);
         }
-        let found = known.catalog.tenant_named(tenant).and_then(|tenant| Some((tenant.id, tenant.webhooks.get(name)?)));
+        let entry =
+            snapshot.catalog.tenant_named(tenant).and_then(|tenant| Some((tenant.id, tenant.webhooks.get(name)?)));
         // The restore may bring the webhook back, so the provider must try again.
-        let is_restore_due = known.catalog.awaits_restore() || known.catalog.restoring.is_some();
-        let (tenant, webhook) = found.ok_or(if is_restore_due { Error::NotReady } else { Error::NotSigned })?;
-        let Direction::Inbound(from) = &webhook.direction else { return Err(Error::NotSigned) };
-        let secret = self.verify(webhook, from, request)?;
-        let slot = self.inbound.take(Account::Tenant(tenant), 1, &known.catalog).map_err(|_| Error::Busy)?;
-        let take = async {
-            // One that fails keeps no other from being entered.
-            let mut taken = Ok(());
-            for text in request.texts(from.provider)? {
-                match self.take(tenant, name, from, text).await {
-                    Ok(meaning) => {
-                        telemetry::inbound(meaning.as_str());
-                        self.activity.note_message(webhook.id, meaning);
+        let is_restore_pending = snapshot.catalog.awaits_restore() || snapshot.catalog.restoring.is_some();
+        let (tenant, webhook) = entry.ok_or(if is_restore_pending { Error::NotReady } else { Error::NotSigned })?;
+        let Direction::Inbound(inbound) = &webhook.direction else { return Err(Error::NotSigned) };
+        let secret = self.verify(webhook, inbound, request)?;
+        let slot =
+            self.inbound_slots.try_acquire(Account::Tenant(tenant), 1, &snapshot.catalog).map_err(|_| Error::Busy)?;
+        let process = async {
+            // A failed message must not keep the others from being recorded.
+            let mut result = Ok(());
+            for text in request.messages(inbound.provider)? {
+                match self.process_message(tenant, name, inbound, text).await {
+                    Ok(intent) => {
+                        telemetry::inbound(intent.as_str());
+                        self.activity.record_message(webhook.id, intent);
                     }
-                    Err(why) => taken = Err(why),
+                    Err(error) => result = Err(error),
                 }
             }
-            taken
+            result
         };
-        let taken = actor::acting(format!("webhook {name}").into(), take).await;
-        // A slow URL of the customer must not use up the room for opt-outs.
+        let result = actor::run_as(format!("webhook {name}").into(), process).await;
+        // Release the slot first, so that a slow customer URL cannot use up the capacity for opt-outs.
         drop(slot);
-        let twiml = self.forward(tenant, from, request, &secret).await;
-        let twiml = taken.and(twiml)?.unwrap_or_else(|| "<Response/>".into());
-        Ok(if from.provider == Provider::Twilio { Reply::Twiml(twiml) } else { Reply::Empty })
+        let twiml = self.forward(tenant, inbound, request, &secret).await;
+        let twiml = result.and(twiml)?.unwrap_or_else(|| "<Response/>".into());
+        Ok(if inbound.provider == Provider::Twilio { InboundResponse::Twiml(twiml) } else { InboundResponse::Empty })
     }
 
-    /// The secret that the request is signed with.
-    fn verify(&self, webhook: &Webhook, from: &Inbound, request: Request<'_>) -> Result<String, Error> {
-        if from.provider == Provider::Bandwidth && !request.headers.contains_key(AUTHORIZATION) {
+    /// Verifies the request's signature, and returns the current or previous secret that it matches.
+    fn verify(&self, webhook: &Webhook, inbound: &Inbound, request: InboundRequest<'_>) -> Result<String, Error> {
+        if inbound.provider == Provider::Bandwidth && !request.headers.contains_key(AUTHORIZATION) {
             return Err(Error::NeedsPassword);
         }
-        let previous = from.options.previous.as_ref().filter(|(_, until_ms)| now_ms() < *until_ms);
-        let previous = previous.and_then(|(sealed, _)| self.secrets.open(Of(webhook.id), sealed).ok());
-        let current = self.secrets.open(Of(webhook.id), &webhook.secret).map_err(|_| Error::NoSecret)?;
+        let previous = inbound.options.previous.as_ref().filter(|(_, until_ms)| now_ms() < *until_ms);
+        let previous =
+            previous.and_then(|(encrypted, _)| self.secrets.open(WebhookSecretOwner(webhook.id), encrypted).ok());
+        let current =
+            self.secrets.open(WebhookSecretOwner(webhook.id), &webhook.secret).map_err(|_| Error::SecretUnavailable)?;
         let mut secrets = std::iter::once(current).chain(previous);
-        secrets.find(|secret| request.is_signed(from, secret, now_ms() / 1_000)).ok_or(Error::NotSigned)
+        secrets.find(|secret| request.is_signed(inbound, secret, now_ms() / 1_000)).ok_or(Error::NotSigned)
     }
 
-    async fn take(&self, tenant: TenantId, name: &str, from: &Inbound, message: Text) -> Result<Meaning, Error> {
-        // A short code or a name is nobody who could be called. Any other sender that is no number is refused below, and so noticed.
-        let is_nobody =
-            !message.from.is_empty() && message.from.bytes().filter(u8::is_ascii_digit).count() <= SHORT_CODE;
-        let meaning = match () {
-            () if is_nobody => Meaning::Other,
-            () if message.is_marked => Meaning::OptOut,
+    async fn process_message(
+        &self,
+        tenant: TenantId,
+        name: &str,
+        inbound: &Inbound,
+        message: TextMessage,
+    ) -> Result<ReplyIntent, Error> {
+        // A short code or an alphanumeric sender ID cannot be called. Any other invalid sender is rejected below, so
+        // that it gets noticed.
+        let is_uncallable = !message.from.is_empty()
+            && message.from.bytes().filter(u8::is_ascii_digit).count() <= MAX_SHORT_CODE_DIGITS;
+        let intent = match () {
+            () if is_uncallable => ReplyIntent::Other,
+            () if message.is_flagged_opt_out => ReplyIntent::OptOut,
             () => replies::classify_parts(&message.texts),
         };
-        // A message that comes again, or is played again by somebody who saw it, adds nothing.
-        let named = format!("{tenant} {name} {} {} {}", from.scope, message.from, message.id);
+        // A deterministic request ID makes provider retries and replay attacks add nothing.
+        let dedup_key = format!("{tenant} {name} {} {} {}", inbound.scope, message.from, message.id);
         let text = message.texts.join(" | ");
         let addition = Addition {
             request_id: if message.id.is_empty() {
                 String::new()
             } else {
-                RequestId(xxh3_128(named.as_bytes())).to_string()
+                RequestId(xxh3_128(dedup_key.as_bytes())).to_string()
             },
             phone_number: message.from,
-            reason: BY_TEXT.into(),
+            reason: TEXT_OPT_OUT_REASON.into(),
             added_by: format!("webhook {name}"),
-            source: format!("{} {}", from.provider.as_str(), message.id.chars().take(128).collect::<String>()),
-            notes: text[..text.floor_char_boundary(MAX_TEXT)].into(),
-            scope: from.scope.clone(),
+            source: format!("{} {}", inbound.provider.as_str(), message.id.chars().take(128).collect::<String>()),
+            notes: text[..text.floor_char_boundary(MAX_TEXT_BYTES)].into(),
+            scope: inbound.scope.clone(),
             ..Addition::default()
         };
-        let added = match meaning {
-            Meaning::OptOut => self.suppressions.add(tenant, addition).await.map(drop),
-            Meaning::Review => Reviews::new(self.suppressions.clone()).add(tenant, addition).await,
-            Meaning::Other => Ok(()),
+        let added = match intent {
+            ReplyIntent::OptOut => self.suppressions.add(tenant, addition).await.map(drop),
+            ReplyIntent::Review => Reviews::new(self.suppressions.clone()).add(tenant, addition).await,
+            ReplyIntent::Other => Ok(()),
         };
         match added {
-            Ok(()) | Err(suppress::Error::Refused(ShardRefusal::Ended)) => Ok(meaning),
-            Err(why) => Err(why.into()),
+            Ok(()) | Err(suppress::Error::Rejected(ShardRejection::EntryRemoved)) => Ok(intent),
+            Err(error) => Err(error.into()),
         }
     }
 
@@ -126,24 +142,31 @@ impl Webhooks {
     async fn forward(
         &self,
         tenant: TenantId,
-        from: &Inbound,
-        request: Request<'_>,
+        inbound: &Inbound,
+        request: InboundRequest<'_>,
         secret: &str,
     ) -> Result<Option<Vec<u8>>, Error> {
-        let url = &from.options.forward_url;
-        if url.is_empty() || request.headers.contains_key(FORWARDED) {
+        let url = &inbound.options.forward_url;
+        if url.is_empty() || request.headers.contains_key(FORWARDED_HEADER) {
             return Ok(None);
         }
-        let _slot =
-            self.forwarding.take(Account::Tenant(tenant), 1, &self.cluster.known().catalog).map_err(|_| Error::Busy)?;
-        let failed = |why| Error::NotForwarded(http_cause(why));
+        let _slot = self
+            .forwarding_slots
+            .try_acquire(Account::Tenant(tenant), 1, &self.cluster.snapshot().catalog)
+            .map_err(|_| Error::Busy)?;
+        let forward_error = |error| Error::NotForwarded(http_cause(error));
         let post = self.targets.post(url).map_err(Error::NotForwarded)?.headers(request.forwarded_headers(
-            from.provider,
+            inbound.provider,
             url,
             secret,
         ));
-        let mut response =
-            post.header(FORWARDED, "1").timeout(FORWARD).body(request.body.to_vec()).send().await.map_err(failed)?;
+        let mut response = post
+            .header(FORWARDED_HEADER, "1")
+            .timeout(FORWARD_TIMEOUT)
+            .body(request.body.to_vec())
+            .send()
+            .await
+            .map_err(forward_error)?;
         if !response.status().is_success() {
             return Err(Error::NotForwarded(format!("the target responded with {}", response.status())));
         }
@@ -153,9 +176,9 @@ impl Webhooks {
             .and_then(|value| value.to_str().ok())
             .is_some_and(|kind| kind.contains("xml"));
         let mut body = Vec::new();
-        while is_xml && let Some(chunk) = response.chunk().await.map_err(failed)? {
+        while is_xml && let Some(chunk) = response.chunk().await.map_err(forward_error)? {
             body.extend_from_slice(&chunk);
-            if body.len() > MAX_TWIML {
+            if body.len() > MAX_TWIML_BYTES {
                 return Err(Error::NotForwarded("its response exceeds 64 KiB".into()));
             }
         }

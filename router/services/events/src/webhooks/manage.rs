@@ -1,33 +1,33 @@
-//! Webhooks are made, listed, changed and deleted.
+//! Creates, updates and deletes webhooks.
 
 use std::collections::{BTreeMap, HashMap};
 
 use dnc_clock::now_ms;
-use dnc_cluster::decide;
-use dnc_core::catalog::{Change, Refusal};
-use dnc_core::failure::Invalid;
+use dnc_cluster::commit;
+use dnc_core::catalog::{CatalogRejection, Change};
+use dnc_core::failure::InvalidField;
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::registry::{SealedKey, check_name};
 use dnc_core::release::TENANT_ISOLATION;
 use dnc_core::webhook::{
     Direction, EventFilter, Inbound, InboundOptions, Outbound, OutboundOptions, Provider, Webhook,
 };
-use dnc_keyring::secrets::MAX_KEY;
+use dnc_keyring::secrets::MAX_KEY_BYTES;
 use dnc_optouts::suppress;
 use dnc_proto::v1;
 use http::{HeaderName, HeaderValue};
 
-use super::send::{CLOUD_EVENTS, HeadersOf, JSON};
-use super::{Of, Webhooks, providers, sign, vicidial};
-use crate::event::Kind;
+use super::send::{CLOUD_EVENTS, JSON, WebhookHeadersOwner};
+use super::{WebhookSecretOwner, Webhooks, providers, sign, vicidial};
+use crate::event::EventKind;
 use crate::filter::Filter;
 use crate::{Error, cursor};
 
-/// How long the previous secret stays valid by default, and at most, in seconds.
-const OVERLAP_S: u32 = 86_400;
-const MAX_OVERLAP_S: u32 = 30 * OVERLAP_S;
+/// How long the previous secret stays valid after a rotation, in seconds.
+const DEFAULT_OVERLAP_S: u32 = 86_400;
+const MAX_OVERLAP_S: u32 = 30 * DEFAULT_OVERLAP_S;
 /// The headers that the router sets itself, besides those that start with `webhook-`.
-const OWN_HEADERS: [&str; 9] = [
+const RESERVED_HEADERS: [&str; 9] = [
     "host",
     "content-type",
     "content-length",
@@ -39,173 +39,207 @@ const OWN_HEADERS: [&str; 9] = [
     "expect",
 ];
 
-/// Refuses a field that is given, and means nothing for a webhook of this direction.
-fn refuse(field: &'static str, is_given: bool, direction: &str) -> Result<(), Invalid> {
-    if is_given { Err(Invalid::new(field, format!("applies only to {direction} webhooks"))) } else { Ok(()) }
+/// Rejects a field that is set although it applies only to webhooks of `direction`.
+fn reject_if_set(field: &'static str, is_set: bool, direction: &str) -> Result<(), InvalidField> {
+    if is_set { Err(InvalidField::new(field, format!("applies only to {direction} webhooks"))) } else { Ok(()) }
 }
 
-fn refuse_for_vicidial(field: &'static str, is_given: bool, options: &OutboundOptions) -> Result<(), Invalid> {
-    if is_given && options.vicidial.is_some() { Err(Invalid::new(field, "does not apply to VICIdial")) } else { Ok(()) }
+fn reject_for_vicidial(field: &'static str, is_set: bool, options: &OutboundOptions) -> Result<(), InvalidField> {
+    if is_set && options.vicidial.is_some() {
+        Err(InvalidField::new(field, "does not apply to VICIdial"))
+    } else {
+        Ok(())
+    }
 }
 
-fn filter(asked: v1::EventFilter) -> Result<EventFilter, Error> {
-    if Filter::read(&asked, true)?.wants(Kind::Check) {
-        return Err(Invalid::new(
+fn parse_filter(request: v1::EventFilter) -> Result<EventFilter, Error> {
+    if Filter::parse(&request, true)?.wants(EventKind::Check) {
+        return Err(InvalidField::new(
             "event_types",
             "check events are not sent to webhooks; subscribe to the event stream, or read the audit log",
         )
         .into());
     }
-    let v1::EventFilter { event_types, phone_patterns, providers, severities } = asked;
+    let v1::EventFilter { event_types, phone_patterns, providers, severities } = request;
     Ok(EventFilter { event_types, phone_patterns, providers, severities })
 }
 
-fn is_cloud_events(content_type: &str) -> Result<bool, Invalid> {
+fn is_cloud_events(content_type: &str) -> Result<bool, InvalidField> {
     match content_type {
         "" | JSON => Ok(false),
         CLOUD_EVENTS => Ok(true),
-        _ => Err(Invalid::new("content_type", format!("must be {JSON} or {CLOUD_EVENTS}"))),
+        _ => Err(InvalidField::new("content_type", format!("must be {JSON} or {CLOUD_EVENTS}"))),
     }
 }
 
 // === impl Webhooks ===
 
 impl Webhooks {
-    /// Makes one. An outbound one is sent all that is acknowledged after the answer.
-    pub async fn create(&self, tenant: TenantId, asked: v1::CreateWebhookRequest) -> Result<v1::CreatedWebhook, Error> {
+    /// Creates a webhook. An outbound webhook receives the events of all writes that are acknowledged after this
+    /// returns.
+    pub async fn create(
+        &self,
+        tenant: TenantId,
+        request: v1::CreateWebhookRequest,
+    ) -> Result<v1::CreatedWebhook, Error> {
         let v1::CreateWebhookRequest {
             name,
             url,
-            filter: wanted,
+            filter: requested_filter,
             provider,
             secret,
             scope,
             headers,
             content_type,
             forward_url,
-            vicidial: list,
-        } = asked;
-        check_name(&name).map_err(|why| Invalid::new("name", why.to_string()).with_code("invalid_name"))?;
-        let wanted = wanted.unwrap_or_default();
+            vicidial: vicidial_settings,
+        } = request;
+        check_name(&name).map_err(|error| InvalidField::new("name", error.to_string()).with_code("invalid_name"))?;
+        let requested_filter = requested_filter.unwrap_or_default();
         let id = RequestId(rand::random());
         let direction = if provider.is_empty() {
-            refuse("forward_url", !forward_url.is_empty(), "inbound")?;
-            let (headers, is_cloud_events) = (self.seal_headers(id, &headers)?, is_cloud_events(&content_type)?);
-            let vicidial = list.map(vicidial::settings).transpose()?;
+            reject_if_set("forward_url", !forward_url.is_empty(), "inbound")?;
+            let (headers, is_cloud_events) = (self.encrypt_headers(id, &headers)?, is_cloud_events(&content_type)?);
+            let vicidial = vicidial_settings.map(vicidial::parse_settings).transpose()?;
             let options = OutboundOptions { headers, is_cloud_events, vicidial, ..OutboundOptions::default() };
-            refuse_for_vicidial("filter", wanted != v1::EventFilter::default(), &options)?;
-            refuse_for_vicidial("content_type", !content_type.is_empty(), &options)?;
-            refuse("scope", !scope.is_empty(), "inbound")?;
+            reject_for_vicidial("filter", requested_filter != v1::EventFilter::default(), &options)?;
+            reject_for_vicidial("content_type", !content_type.is_empty(), &options)?;
+            reject_if_set("scope", !scope.is_empty(), "inbound")?;
             let url = self.outbound_url(&url, &options)?;
-            let filter = options.vicidial.as_ref().map_or_else(|| filter(wanted), |list| Ok(vicidial::filter(list)))?;
-            let seat = self.events.hub.seat(tenant)?;
-            seat.heads_known().await?;
-            Direction::Outbound(Outbound { url, filter, from: seat.cursor(), previous: None, paused: None, options })
+            let filter = options.vicidial.as_ref().map_or_else(
+                || parse_filter(requested_filter),
+                |vicidial_settings| Ok(vicidial::filter(vicidial_settings)),
+            )?;
+            let reader = self.events.hub.register(tenant)?;
+            reader.wait_for_heads().await?;
+            Direction::Outbound(Outbound { url, filter, from: reader.cursor(), previous: None, paused: None, options })
         } else {
-            refuse("filter", wanted != v1::EventFilter::default(), "outbound")?;
-            refuse("headers", !headers.is_empty(), "outbound")?;
-            refuse("vicidial", list.is_some(), "outbound")?;
-            refuse("content_type", !content_type.is_empty(), "outbound")?;
+            reject_if_set("filter", requested_filter != v1::EventFilter::default(), "outbound")?;
+            reject_if_set("headers", !headers.is_empty(), "outbound")?;
+            reject_if_set("vicidial", vicidial_settings.is_some(), "outbound")?;
+            reject_if_set("content_type", !content_type.is_empty(), "outbound")?;
             let options = InboundOptions { forward_url: self.forward_url(&forward_url)?, previous: None };
-            let provider = Provider::ALL.into_iter().find(|known| known.as_str() == provider);
-            let provider = provider.ok_or_else(|| Invalid::new("provider", "must be twilio, telnyx or bandwidth"))?;
-            let scope = suppress::shown_scope(&suppress::scope(&scope)?);
-            Direction::Inbound(Inbound { provider, url: providers::url(provider, url)?, scope, options })
+            let provider = Provider::ALL.into_iter().find(|candidate| candidate.as_str() == provider);
+            let provider =
+                provider.ok_or_else(|| InvalidField::new("provider", "must be twilio, telnyx or bandwidth"))?;
+            let scope = suppress::format_scope(&suppress::parse_scope(&scope)?);
+            Direction::Inbound(Inbound { provider, url: providers::validate_url(provider, url)?, scope, options })
         };
-        let (secret, made) = self.seal(id, &direction, &secret)?;
-        self.set(tenant, name, Webhook { id, edition: 1, secret, direction }, made).await
+        let (secret, generated) = self.encrypt_secret(id, &direction, &secret)?;
+        self.save(tenant, name, Webhook { id, edition: 1, secret, direction }, generated).await
     }
 
-    /// Changes one.
-    pub async fn update(&self, tenant: TenantId, asked: v1::UpdateWebhookRequest) -> Result<v1::CreatedWebhook, Error> {
-        let mut webhook = self.find(tenant, &asked.name).await?;
-        let (mut made, mut previous, overlap_s) = (String::new(), None, asked.overlap_s.unwrap_or(OVERLAP_S));
+    /// Updates a webhook's settings, rotates its secret, or pauses or resumes it.
+    pub async fn update(
+        &self,
+        tenant: TenantId,
+        request: v1::UpdateWebhookRequest,
+    ) -> Result<v1::CreatedWebhook, Error> {
+        let mut webhook = self.find(tenant, &request.name).await?;
+        let (mut generated, mut previous, overlap_s) =
+            (String::new(), None, request.overlap_s.unwrap_or(DEFAULT_OVERLAP_S));
         if overlap_s > MAX_OVERLAP_S {
-            return Err(Invalid::new("overlap_s", "must be at most 30 days").into());
+            return Err(InvalidField::new("overlap_s", "must be at most 30 days").into());
         }
-        if let Direction::Outbound(to) = &webhook.direction {
-            refuse_for_vicidial("rotate", asked.rotate, &to.options)?;
-            refuse_for_vicidial("content_type", !asked.content_type.is_empty(), &to.options)?;
+        if let Direction::Outbound(outbound) = &webhook.direction {
+            reject_for_vicidial("rotate", request.rotate, &outbound.options)?;
+            reject_for_vicidial("content_type", !request.content_type.is_empty(), &outbound.options)?;
         }
-        // A repeated update must not end the overlap of the secret before, unless it asks for that.
-        let is_repeated = asked.overlap_s.is_none()
-            && self.secrets.open(Of(webhook.id), &webhook.secret).is_ok_and(|own| own == asked.secret);
-        if asked.rotate || !(asked.secret.is_empty() || is_repeated) {
+        // A retried update must not invalidate the previous secret early, unless it sets `overlap_s`.
+        let is_retry = request.overlap_s.is_none()
+            && self
+                .secrets
+                .open(WebhookSecretOwner(webhook.id), &webhook.secret)
+                .is_ok_and(|current| current == request.secret);
+        if request.rotate || !(request.secret.is_empty() || is_retry) {
             let secret;
-            (secret, made) = self.seal(webhook.id, &webhook.direction, &asked.secret)?;
+            (secret, generated) = self.encrypt_secret(webhook.id, &webhook.direction, &request.secret)?;
             previous = Some((std::mem::replace(&mut webhook.secret, secret), now_ms() + u64::from(overlap_s) * 1_000));
         }
         match &mut webhook.direction {
-            Direction::Inbound(from) => {
-                refuse("paused", asked.paused.is_some(), "outbound")?;
-                refuse("headers", !asked.headers.is_empty() || asked.remove_headers, "outbound")?;
-                refuse("content_type", !asked.content_type.is_empty(), "outbound")?;
+            Direction::Inbound(inbound) => {
+                reject_if_set("paused", request.paused.is_some(), "outbound")?;
+                reject_if_set("headers", !request.headers.is_empty() || request.remove_headers, "outbound")?;
+                reject_if_set("content_type", !request.content_type.is_empty(), "outbound")?;
                 if previous.is_some() && self.cluster.reaches_level(TENANT_ISOLATION).await {
-                    from.options.previous = previous;
+                    inbound.options.previous = previous;
                 }
-                if let Some(url) = &asked.forward_url {
-                    from.options.forward_url = self.forward_url(url)?;
+                if let Some(url) = &request.forward_url {
+                    inbound.options.forward_url = self.forward_url(url)?;
                 }
-                if !asked.url.is_empty() {
-                    from.url = providers::url(from.provider, asked.url)?;
+                if !request.url.is_empty() {
+                    inbound.url = providers::validate_url(inbound.provider, request.url)?;
                 }
             }
-            Direction::Outbound(to) => {
-                refuse("forward_url", asked.forward_url.is_some(), "inbound")?;
-                if asked.remove_headers || !asked.headers.is_empty() {
-                    to.options.headers = self.seal_headers(webhook.id, &asked.headers)?;
+            Direction::Outbound(outbound) => {
+                reject_if_set("forward_url", request.forward_url.is_some(), "inbound")?;
+                if request.remove_headers || !request.headers.is_empty() {
+                    outbound.options.headers = self.encrypt_headers(webhook.id, &request.headers)?;
                 }
-                if !asked.content_type.is_empty() {
-                    to.options.is_cloud_events = is_cloud_events(&asked.content_type)?;
+                if !request.content_type.is_empty() {
+                    outbound.options.is_cloud_events = is_cloud_events(&request.content_type)?;
                 }
-                if !asked.url.is_empty() {
-                    to.url = self.outbound_url(&asked.url, &to.options)?;
+                if !request.url.is_empty() {
+                    outbound.url = self.outbound_url(&request.url, &outbound.options)?;
                 }
-                to.previous = previous.or(to.previous.take()).filter(|_| to.options.vicidial.is_none());
-                let known = self.cluster.known();
-                match asked.paused {
-                    Some(true) => to.paused = to.paused.take().or(Some("paused by a user".into())),
-                    // It was restored, and its target may lack anything that this cluster has.
-                    Some(false) if cursor::read(&to.from, &known.catalog).is_err() => {
-                        (to.paused, to.from) = (None, cursor::beginning(&known.catalog));
+                outbound.previous =
+                    previous.or(outbound.previous.take()).filter(|_| outbound.options.vicidial.is_none());
+                let snapshot = self.cluster.snapshot();
+                match request.paused {
+                    Some(true) => outbound.paused = outbound.paused.take().or(Some("paused by a user".into())),
+                    // The webhook was restored from a backup. Its target may lack any of this cluster's events, so
+                    // start from the earliest.
+                    Some(false) if cursor::decode(&outbound.from, &snapshot.catalog).is_err() => {
+                        (outbound.paused, outbound.from) = (None, cursor::earliest(&snapshot.catalog));
                     }
-                    Some(false) => to.paused = None,
+                    Some(false) => outbound.paused = None,
                     None => {}
                 }
             }
         }
-        self.set(tenant, asked.name, Webhook { edition: webhook.edition + 1, ..webhook }, made).await
+        self.save(tenant, request.name, Webhook { edition: webhook.edition + 1, ..webhook }, generated).await
     }
 
-    /// Deletes one.
+    /// Deletes a webhook, along with its stored events and delivery log.
     pub async fn delete(&self, tenant: TenantId, name: String) -> Result<v1::DeleteWebhookResponse, Error> {
         let webhook = self.find(tenant, &name).await?;
-        decide::decide(&self.cluster, &Change::RemoveWebhook { tenant, name }, decide::deadline()).await?;
-        self.clear_cells(webhook.id).await;
+        commit::propose_and_confirm(&self.cluster, &Change::RemoveWebhook { tenant, name }, commit::deadline()).await?;
+        self.clear_stored_events(webhook.id).await;
         Ok(v1::DeleteWebhookResponse {})
     }
 
-    /// One as it is now, whichever router has changed it last.
+    /// Reads a webhook from an up-to-date catalog, which includes changes made through other routers.
     pub(super) async fn find(&self, tenant: TenantId, name: &str) -> Result<Webhook, Error> {
-        let (_, known) = decide::propose(&self.cluster, &Change::Read, decide::deadline()).await?;
-        let found = known.catalog.tenants.get(&tenant).and_then(|tenant| tenant.webhooks.get(name));
-        Ok(found.cloned().ok_or(Refusal::UnknownWebhook)?)
+        let (_, snapshot) = commit::propose(&self.cluster, &Change::Read, commit::deadline()).await?;
+        let webhook = snapshot.catalog.tenants.get(&tenant).and_then(|tenant| tenant.webhooks.get(name));
+        Ok(webhook.cloned().ok_or(CatalogRejection::UnknownWebhook)?)
     }
 
-    /// Seals a secret that is given, or makes one; and then also gives it back.
-    fn seal(&self, id: RequestId, direction: &Direction, given: &str) -> Result<(SealedKey, String), Error> {
-        let made = match direction {
-            Direction::Inbound(from) => providers::check_secret(from.provider, given).map(|()| String::new())?,
-            Direction::Outbound(to) if to.options.vicidial.is_some() => {
-                vicidial::login(given).map(|_| String::new())?
+    /// Validates and encrypts `provided`, or generates a signing secret if it is empty. Also returns the generated
+    /// plaintext, or an empty string.
+    fn encrypt_secret(
+        &self,
+        id: RequestId,
+        direction: &Direction,
+        provided: &str,
+    ) -> Result<(SealedKey, String), Error> {
+        let generated = match direction {
+            Direction::Inbound(inbound) => {
+                providers::check_secret(inbound.provider, provided).map(|()| String::new())?
             }
-            Direction::Outbound(_) if given.is_empty() => sign::secret(),
-            Direction::Outbound(_) => sign::key(given).map(|_| String::new())?,
+            Direction::Outbound(outbound) if outbound.options.vicidial.is_some() => {
+                vicidial::parse_login(provided).map(|_| String::new())?
+            }
+            Direction::Outbound(_) if provided.is_empty() => sign::generate_secret(),
+            Direction::Outbound(_) => sign::parse_secret(provided).map(|_| String::new())?,
         };
-        Ok((self.secrets.seal(Of(id), if made.is_empty() { given } else { &made })?, made))
+        Ok((
+            self.secrets.seal(WebhookSecretOwner(id), if generated.is_empty() { provided } else { &generated })?,
+            generated,
+        ))
     }
 
-    pub(super) async fn set(
+    pub(super) async fn save(
         &self,
         tenant: TenantId,
         name: String,
@@ -213,27 +247,31 @@ impl Webhooks {
         secret: String,
     ) -> Result<v1::CreatedWebhook, Error> {
         if webhook.has_options() {
-            // A new cluster reaches that level a moment after its start. Voters of an older release would drop the options.
+            // Meta voters running an older release would drop the options. A new cluster reaches this feature level
+            // shortly after it starts.
             if !self.cluster.reaches_level(TENANT_ISOLATION).await {
-                return Err(
-                    Refusal::LevelTooLow { now: self.cluster.known().catalog.level, needed: TENANT_ISOLATION }.into()
-                );
+                return Err(CatalogRejection::LevelTooLow {
+                    now: self.cluster.snapshot().catalog.level,
+                    needed: TENANT_ISOLATION,
+                }
+                .into());
             }
         }
         self.cluster.reaches_level(dnc_core::feed::LEVEL).await;
         let change = Change::SetWebhook { tenant, name: name.clone(), webhook: Box::new(webhook.clone()) };
-        // Without a barrier: a shard that is down must not cost the caller a secret that is shown once.
-        let (_, known) = decide::propose(&self.cluster, &change, decide::deadline()).await?;
-        let tenant = known.catalog.tenants.get(&tenant).ok_or(Error::NotReady)?;
-        let webhook = self.status().await.show(&tenant.name, &name, &webhook);
+        // Do not wait for the shards to confirm the change. An unavailable shard must not cost the client a secret that
+        // is shown only once.
+        let (_, snapshot) = commit::propose(&self.cluster, &change, commit::deadline()).await?;
+        let tenant = snapshot.catalog.tenants.get(&tenant).ok_or(Error::NotReady)?;
+        let webhook = self.status().await.describe(&tenant.name, &name, &webhook);
         Ok(v1::CreatedWebhook { webhook: Some(webhook), secret })
     }
 
-    fn outbound_url(&self, url: &str, options: &OutboundOptions) -> Result<String, Invalid> {
-        let url = self.targets.read(url)?;
+    fn outbound_url(&self, url: &str, options: &OutboundOptions) -> Result<String, InvalidField> {
+        let url = self.targets.parse_url(url)?;
         // VICIdial's own examples have the password there, and URLs are not stored encrypted.
         if options.vicidial.is_some() && url.query().is_some() {
-            return Err(Invalid::new(
+            return Err(InvalidField::new(
                 "url",
                 "must have no query for VICIdial; give the user and password as the secret",
             ));
@@ -241,37 +279,40 @@ impl Webhooks {
         Ok(url.into())
     }
 
-    fn forward_url(&self, url: &str) -> Result<String, Invalid> {
+    fn forward_url(&self, url: &str) -> Result<String, InvalidField> {
         if url.is_empty() {
             return Ok(String::new());
         }
-        let mut url = self.targets.read_as("forward_url", url)?;
+        let mut url = self.targets.parse_url_field("forward_url", url)?;
         url.set_fragment(None);
         Ok(url.into())
     }
 
-    fn seal_headers(
+    fn encrypt_headers(
         &self,
         id: RequestId,
         headers: &HashMap<String, String>,
     ) -> Result<Option<(Vec<String>, SealedKey)>, Error> {
         let mut valid = BTreeMap::new();
         for (name, value) in headers {
-            let invalid =
-                || Invalid::new("headers", "must be valid HTTP header names and values").with_code("invalid_header");
+            let invalid = || {
+                InvalidField::new("headers", "must be valid HTTP header names and values").with_code("invalid_header")
+            };
             let name =
                 HeaderName::try_from(name).ok().filter(|_| HeaderValue::try_from(value).is_ok()).ok_or_else(invalid)?;
-            if OWN_HEADERS.contains(&name.as_str()) || name.as_str().starts_with("webhook-") {
-                return Err(Invalid::new("headers", format!("must not include {name}, which the router sets")).into());
+            if RESERVED_HEADERS.contains(&name.as_str()) || name.as_str().starts_with("webhook-") {
+                return Err(
+                    InvalidField::new("headers", format!("must not include {name}, which the router sets")).into()
+                );
             }
             valid.insert(name.to_string(), value);
         }
-        let json = serde_json::to_string(&valid).expect("texts are JSON");
-        Invalid::limit("headers", &json, MAX_KEY)?;
+        let json = serde_json::to_string(&valid).expect("strings always serialize to JSON");
+        InvalidField::check_len("headers", &json, MAX_KEY_BYTES)?;
         if valid.is_empty() {
             Ok(None)
         } else {
-            Ok(Some((valid.into_keys().collect(), self.secrets.seal(HeadersOf(id), &json)?)))
+            Ok(Some((valid.into_keys().collect(), self.secrets.seal(WebhookHeadersOwner(id), &json)?)))
         }
     }
 }

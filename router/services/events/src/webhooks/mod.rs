@@ -1,7 +1,9 @@
-//! Webhooks: events that go out by Standard Webhooks, and STOP messages that come in.
+//! Outbound webhooks, which deliver events following the Standard Webhooks specification, and inbound webhooks, which
+//! receive text replies such as STOP.
 //!
-//! [`manage`] changes them in the catalog. One router at a time runs [`dispatch`], and there a task for each webhook does [`deliver`],
-//! to a [`target`] that is allowed. [`inbound`] takes what [`providers`] send, and [`replies`] says what it means.
+//! [`manage`] stores webhooks in the catalog. One router at a time runs [`dispatch`], which starts a [`deliver`] task
+//! for each outbound webhook, and [`target`] restricts the addresses that it may reach. [`inbound`] handles requests
+//! from SMS [`providers`], and [`replies`] classifies their text.
 
 mod activity;
 mod deliver;
@@ -13,8 +15,8 @@ mod queue;
 mod repair;
 mod replies;
 mod send;
-mod show;
 mod sign;
+mod status;
 mod target;
 #[cfg(test)]
 mod tests;
@@ -27,74 +29,75 @@ use dnc_cluster::lease::VersionWatch;
 use dnc_cluster::shares::Shares;
 use dnc_core::ids::RequestId;
 use dnc_core::webhook::EventFilter;
-use dnc_keyring::secrets::{Owner, Secrets};
+use dnc_keyring::secrets::{SecretOwner, Secrets};
 use dnc_optouts::suppress::Suppressions;
 use dnc_proto::v1;
 
-use self::activity::Unwritten;
-pub use self::inbound::Reply;
-pub use self::providers::Request;
-use self::target::Targets;
+use self::activity::ActivityBuffer;
+pub use self::inbound::InboundResponse;
+pub use self::providers::InboundRequest;
+use self::target::TargetClients;
 use crate::Events;
 
-/// Signed inbound requests in progress. They have a budget of their own, so that no other traffic can crowd out a STOP.
+/// The limit on authenticated inbound requests in progress. It is separate from other limits, so that no other traffic
+/// can crowd out a STOP.
 const MAX_INBOUND: usize = 4_096;
-/// Forwarded requests and tests in progress.
+/// The limit on forwarded requests and test deliveries in progress.
 const MAX_FORWARDING: usize = 1_024;
 
-/// The webhooks of a cluster, as one router has them. Clones share them.
+/// A router's webhook service. Clones share the same state.
 #[derive(Clone)]
 pub struct Webhooks {
     cluster: SharedCluster,
     events: Events,
     suppressions: Suppressions,
     secrets: Secrets,
-    targets: Arc<Targets>,
-    inbound: Arc<Shares>,
-    forwarding: Arc<Shares>,
-    activity: Arc<Unwritten>,
-    /// `None` while there is no outbound webhook.
+    targets: Arc<TargetClients>,
+    inbound_slots: Arc<Shares>,
+    forwarding_slots: Arc<Shares>,
+    activity: Arc<ActivityBuffer>,
+    /// Tracks when the delivery lease was last renewed. Empty while there is no outbound webhook.
     lease_watch: VersionWatch,
 }
 
-/// The webhook of this id, as the owner of a secret.
+/// Binds an encrypted secret to its webhook's ID.
 #[derive(Clone, Copy)]
-struct Of(RequestId);
+struct WebhookSecretOwner(RequestId);
 
 // === impl Webhooks ===
 
 impl Webhooks {
-    /// Sends these events, and adds opt-outs there. Without secrets it does neither.
+    /// Creates a service that delivers `events` and records inbound opt-outs in `suppressions`. Both require
+    /// [`Self::with_secrets`].
     pub fn new(events: Events, suppressions: Suppressions) -> Webhooks {
-        let targets = Arc::new(Targets::new(&events.options.private_targets));
-        let (cluster, inbound) = (events.hub.cluster.clone(), Shares::new(MAX_INBOUND));
+        let targets = Arc::new(TargetClients::new(&events.options.private_targets));
+        let (cluster, inbound_slots) = (events.hub.cluster.clone(), Shares::new(MAX_INBOUND));
         Webhooks {
             cluster,
             events,
             suppressions,
             secrets: Secrets::default(),
             targets,
-            inbound,
-            forwarding: Shares::new(MAX_FORWARDING),
+            inbound_slots,
+            forwarding_slots: Shares::new(MAX_FORWARDING),
             activity: Arc::default(),
             lease_watch: VersionWatch::default(),
         }
     }
 
-    /// The same with what seals and opens their secrets.
+    /// Sets the keys that encrypt and decrypt webhook secrets.
     pub fn with_secrets(self, secrets: Secrets) -> Webhooks {
         Webhooks { secrets, ..self }
     }
 }
 
-impl Owner for Of {
-    fn associated(self) -> Vec<u8> {
+impl SecretOwner for WebhookSecretOwner {
+    fn associated_data(self) -> Vec<u8> {
         [b"dnc/webhook-secret".as_slice(), &self.0.0.to_be_bytes()].concat()
     }
 }
 
-/// A filter as requests and answers have it.
-fn shown(filter: EventFilter) -> v1::EventFilter {
+fn filter_to_proto(filter: EventFilter) -> v1::EventFilter {
     let EventFilter { event_types, phone_patterns, providers, severities } = filter;
     v1::EventFilter { event_types, phone_patterns, providers, severities }
 }

@@ -1,42 +1,42 @@
-//! What providers of text messages send, and how each shows that it is from them. Pure.
+//! Parses and authenticates the webhook requests of the SMS providers Twilio, Telnyx and Bandwidth. Does no I/O.
 
 use std::collections::BTreeSet;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use dnc_core::access::is_same;
-use dnc_core::failure::Invalid;
+use dnc_core::access::constant_time_eq;
+use dnc_core::failure::InvalidField;
 use dnc_core::webhook::{Inbound, Provider};
 use http::{HeaderMap, HeaderName, HeaderValue};
 use reqwest::Url;
 use ring::{hmac, signature};
 use serde_json::Value;
 
-/// How far the time that Telnyx signs may be from ours, seconds.
-const TOLERANCE: u64 = 300;
+/// The allowed difference between Telnyx's signed timestamp and the local time.
+const MAX_CLOCK_SKEW_S: u64 = 300;
 const TWILIO_SIGNATURE: &str = "x-twilio-signature";
 /// Names the algorithm if Twilio signs with a shared key instead of the auth token.
 const TWILIO_SETTINGS: &str = "x-twilio-webhooks-signature-settings";
 
-/// A request of a provider.
+/// An HTTP request from an SMS provider.
 #[derive(Clone, Copy)]
-pub struct Request<'a> {
-    /// Its headers.
+pub struct InboundRequest<'a> {
+    /// The headers, which carry the signature or credentials.
     pub headers: &'a HeaderMap,
-    /// Its body, as it came.
+    /// The raw body, exactly as received.
     pub body: &'a [u8],
 }
 
-/// A text message that somebody has sent.
+/// An inbound text message.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Text {
-    /// The provider's id of it.
+pub struct TextMessage {
+    /// The provider's message ID.
     pub id: String,
     pub from: String,
-    /// What they wrote or tapped, and the data behind a button; none for a picture or a location.
+    /// The text that the sender typed or tapped, and any button payload. Empty for a picture or a location.
     pub texts: Vec<String>,
-    /// The provider itself takes it for an opt-out.
-    pub is_marked: bool,
+    /// Whether the provider itself classified the message as an opt-out.
+    pub is_flagged_opt_out: bool,
 }
 
 /// The path that a provider calls.
@@ -44,23 +44,24 @@ pub fn path(tenant: &str, name: &str) -> String {
     format!("/api/v1/dnc/inbound/{tenant}/{name}")
 }
 
-/// The URL that a webhook of this provider is given. Twilio signs it, and behind a proxy a router cannot know it.
-pub fn url(provider: Provider, given: String) -> Result<String, Invalid> {
-    let is_url = given.len() <= 1_024 && Url::parse(&given).is_ok_and(|url| url.scheme().starts_with("http"));
+/// Validates a webhook's public URL. Only Twilio needs one: it signs the URL, which a router behind a proxy cannot
+/// determine.
+pub fn validate_url(provider: Provider, configured: String) -> Result<String, InvalidField> {
+    let is_url = configured.len() <= 1_024 && Url::parse(&configured).is_ok_and(|url| url.scheme().starts_with("http"));
     match provider {
         Provider::Twilio if !is_url => {
-            Err(Invalid::new("url", "must be the webhook URL exactly as configured in Twilio"))
+            Err(InvalidField::new("url", "must be the webhook URL exactly as configured in Twilio"))
         }
-        Provider::Telnyx | Provider::Bandwidth if !given.is_empty() => {
-            Err(Invalid::new("url", "must be omitted for this provider"))
+        Provider::Telnyx | Provider::Bandwidth if !configured.is_empty() => {
+            Err(InvalidField::new("url", "must be omitted for this provider"))
         }
-        _ => Ok(given),
+        _ => Ok(configured),
     }
 }
 
-/// Refuses what cannot be the secret of a provider.
-pub fn check_secret(provider: Provider, secret: &str) -> Result<(), Invalid> {
-    let (is_one, what) = match provider {
+/// Validates the format of a provider's secret.
+pub fn check_secret(provider: Provider, secret: &str) -> Result<(), InvalidField> {
+    let (is_valid, expected) = match provider {
         Provider::Twilio => {
             (!secret.is_empty(), "the auth token of the Twilio account, or the secret of its shared key")
         }
@@ -72,19 +73,27 @@ pub fn check_secret(provider: Provider, secret: &str) -> Result<(), Invalid> {
             "user:password, as configured in Bandwidth",
         ),
     };
-    if is_one && secret.len() <= 1_024 { Ok(()) } else { Err(Invalid::new("secret", format!("must be {what}"))) }
+    if is_valid && secret.len() <= 1_024 {
+        Ok(())
+    } else {
+        Err(InvalidField::new("secret", format!("must be {expected}")))
+    }
 }
 
-/// The same URL with the usual port of its scheme and without: Twilio signs either.
-fn spellings(given: &str) -> Vec<String> {
-    let Ok(url) = Url::parse(given) else { return vec![given.into()] };
+/// Returns the URL as configured, without its port and with an explicit port, because Twilio may sign either form.
+fn url_variants(configured: &str) -> Vec<String> {
+    let Ok(url) = Url::parse(configured) else { return vec![configured.into()] };
     let (host, port) = (url.host_str().unwrap_or_default(), url.port_or_known_default().unwrap_or_default());
     let rest = format!("{}{}", url.path(), url.query().map(|query| format!("?{query}")).unwrap_or_default());
-    vec![given.into(), format!("{}://{host}{rest}", url.scheme()), format!("{}://{host}:{port}{rest}", url.scheme())]
+    vec![
+        configured.into(),
+        format!("{}://{host}{rest}", url.scheme()),
+        format!("{}://{host}:{port}{rest}", url.scheme()),
+    ]
 }
 
 /// Where Telnyx puts the text of an SMS, an RCS message or suggestion, and a WhatsApp message, button or edit.
-const TELNYX_TEXTS: [&str; 13] = [
+const TELNYX_TEXT_POINTERS: [&str; 13] = [
     "/text",
     "/body/text",
     "/body/text/body",
@@ -99,52 +108,59 @@ const TELNYX_TEXTS: [&str; 13] = [
     "/body/reaction/emoji",
     "/subject",
 ];
-const BANDWIDTH_INBOUND: [&str; 2] = ["message-received", "suggestion-response"];
+const BANDWIDTH_INBOUND_TYPES: [&str; 2] = ["message-received", "suggestion-response"];
 
 fn bandwidth_texts(message: &Value) -> Vec<String> {
     let suggestion = &message["suggestionResponse"];
-    let data = text(&suggestion["postbackData"]);
+    let data = string_or_empty(&suggestion["postbackData"]);
     let decoded = STANDARD
         .decode(&data)
         .ok()
         .and_then(|bytes| String::from_utf8(bytes).ok())
         .filter(|text| !text.contains(char::is_control));
-    readable(
-        [text(&message["text"]), text(&message["content"]["text"]), text(&suggestion["text"]), decoded.unwrap_or(data)]
-            .into_iter(),
+    non_blank(
+        [
+            string_or_empty(&message["text"]),
+            string_or_empty(&message["content"]["text"]),
+            string_or_empty(&suggestion["text"]),
+            decoded.unwrap_or(data),
+        ]
+        .into_iter(),
     )
 }
 
-fn readable(texts: impl Iterator<Item = String>) -> Vec<String> {
+fn non_blank(texts: impl Iterator<Item = String>) -> Vec<String> {
     let mut texts: Vec<String> = texts.filter(|text| !text.trim().is_empty()).collect();
     texts.dedup();
     texts
 }
 
-fn text(value: &Value) -> String {
+fn string_or_empty(value: &Value) -> String {
     value.as_str().unwrap_or_default().into()
 }
 
-// === impl Request ===
+// === impl InboundRequest ===
 
-impl Request<'_> {
-    /// Whether it is from whoever has the secret.
-    pub(super) fn is_signed(self, from: &Inbound, secret: &str, now_s: u64) -> bool {
+impl InboundRequest<'_> {
+    /// Whether the request's signature or credentials match `secret`.
+    pub(super) fn is_signed(self, inbound: &Inbound, secret: &str, now_s: u64) -> bool {
         let header = |name| self.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
         let decoded = |text: &str| STANDARD.decode(text).unwrap_or_default();
-        match from.provider {
+        match inbound.provider {
             Provider::Twilio => {
-                let given = decoded(header(TWILIO_SIGNATURE));
-                spellings(&from.url).iter().any(|url| is_same(self.twilio_signature(url, secret).as_ref(), &given))
+                let provided = decoded(header(TWILIO_SIGNATURE));
+                url_variants(&inbound.url)
+                    .iter()
+                    .any(|url| constant_time_eq(self.twilio_signature(url, secret).as_ref(), &provided))
             }
             Provider::Telnyx => {
-                let (at, given) = (header("telnyx-timestamp"), decoded(header("telnyx-signature-ed25519")));
+                let (timestamp, provided) = (header("telnyx-timestamp"), decoded(header("telnyx-signature-ed25519")));
                 let key = signature::UnparsedPublicKey::new(&signature::ED25519, decoded(secret));
-                at.parse().is_ok_and(|at: u64| at.abs_diff(now_s) <= TOLERANCE)
-                    && key.verify(&[at.as_bytes(), b"|", self.body].concat(), &given).is_ok()
+                timestamp.parse().is_ok_and(|timestamp: u64| timestamp.abs_diff(now_s) <= MAX_CLOCK_SKEW_S)
+                    && key.verify(&[timestamp.as_bytes(), b"|", self.body].concat(), &provided).is_ok()
             }
-            Provider::Bandwidth => header("authorization").split_once(' ').is_some_and(|(scheme, given)| {
-                scheme.eq_ignore_ascii_case("basic") && is_same(&decoded(given), secret.as_bytes())
+            Provider::Bandwidth => header("authorization").split_once(' ').is_some_and(|(scheme, provided)| {
+                scheme.eq_ignore_ascii_case("basic") && constant_time_eq(&decoded(provided), secret.as_bytes())
             }),
         }
     }
@@ -159,16 +175,17 @@ impl Request<'_> {
         hmac::sign(&hmac::Key::new(algorithm, secret.as_bytes()), signed.as_bytes())
     }
 
-    /// The headers with which the receiver at another URL can verify it as it verifies the provider's requests.
+    /// Builds the headers for forwarding to `url`, so that the receiver can verify the request as if it came from the
+    /// provider.
     pub(super) fn forwarded_headers(self, provider: Provider, url: &str, secret: &str) -> HeaderMap {
         let names: &[&'static str] = match provider {
             Provider::Twilio => &["content-type", TWILIO_SETTINGS, "i-twilio-idempotency-token"],
             Provider::Telnyx => &["content-type", "telnyx-timestamp", "telnyx-signature-ed25519"],
             Provider::Bandwidth => &["content-type", "authorization"],
         };
-        let kept =
+        let copied =
             names.iter().filter_map(|name| Some((HeaderName::from_static(name), self.headers.get(*name)?.clone())));
-        let mut headers: HeaderMap = kept.collect();
+        let mut headers: HeaderMap = copied.collect();
         let signature = || HeaderValue::try_from(STANDARD.encode(self.twilio_signature(url, secret))).ok();
         headers.extend(
             (provider == Provider::Twilio)
@@ -179,58 +196,65 @@ impl Request<'_> {
         headers
     }
 
-    /// The messages in it that people have sent. Reports on those that were sent to them come the same way.
-    pub(super) fn texts(self, provider: Provider) -> Result<Vec<Text>, Invalid> {
-        let unreadable = || Invalid::new("body", format!("is not a valid {} payload", provider.as_str()));
-        let json = || serde_json::from_slice::<Value>(self.body).map_err(|_| unreadable());
+    /// Extracts the inbound messages. Skips delivery reports for outbound messages, which arrive at the same webhook.
+    pub(super) fn messages(self, provider: Provider) -> Result<Vec<TextMessage>, InvalidField> {
+        let invalid = || InvalidField::new("body", format!("is not a valid {} payload", provider.as_str()));
+        let json = || serde_json::from_slice::<Value>(self.body).map_err(|_| invalid());
         match provider {
             Provider::Twilio => {
                 let field = |name| {
-                    form_urlencoded::parse(self.body).find(|(own, _)| own == name).map(|(_, value)| value.into_owned())
+                    form_urlencoded::parse(self.body).find(|(key, _)| key == name).map(|(_, value)| value.into_owned())
                 };
                 let is_report =
                     field("MessageStatus").or(field("SmsStatus")).is_some_and(|status| !status.starts_with("receiv"));
-                let from = field("From").ok_or_else(unreadable)?;
+                let from = field("From").ok_or_else(invalid)?;
                 // WhatsApp may name the sender by a user ID, such as US.1234.
                 let from = field("WaId")
                     .filter(|_| from.starts_with("whatsapp:") && from.contains('.'))
                     .map_or(from, |digits| format!("+{digits}"));
-                let message = Text {
+                let message = TextMessage {
                     id: field("MessageSid").unwrap_or_default(),
-                    // Other channels than SMS stand before it, as in whatsapp:+12015550100.
+                    // Channels other than SMS prefix the number, as in whatsapp:+12015550100.
                     from: from.rsplit(':').next().unwrap_or_default().into(),
-                    texts: readable(
+                    texts: non_blank(
                         ["Body", "ButtonText", "ButtonPayload", "ListTitle", "ListId"].into_iter().filter_map(field),
                     ),
-                    is_marked: field("OptOutType").is_some_and(|kind| kind.eq_ignore_ascii_case("stop")),
+                    is_flagged_opt_out: field("OptOutType").is_some_and(|kind| kind.eq_ignore_ascii_case("stop")),
                 };
                 Ok(if is_report { Vec::new() } else { vec![message] })
             }
             Provider::Telnyx => {
                 let json = json()?;
                 let (kind, message) =
-                    (json["data"]["event_type"].as_str().ok_or_else(unreadable)?, &json["data"]["payload"]);
-                let is_marked = text(&message["autoresponse_type"]).eq_ignore_ascii_case("stop");
-                let from =
-                    readable([text(&message["from"]["phone_number"]), text(&message["body"]["from"])].into_iter());
-                let (id, from) = (text(&message["id"]), from.into_iter().next().unwrap_or_default());
-                let texts = readable(TELNYX_TEXTS.into_iter().filter_map(|path| message.pointer(path)).map(text));
-                Ok((kind == "message.received").then_some(Text { id, from, texts, is_marked }).into_iter().collect())
+                    (json["data"]["event_type"].as_str().ok_or_else(invalid)?, &json["data"]["payload"]);
+                let is_flagged_opt_out = string_or_empty(&message["autoresponse_type"]).eq_ignore_ascii_case("stop");
+                let from = non_blank(
+                    [string_or_empty(&message["from"]["phone_number"]), string_or_empty(&message["body"]["from"])]
+                        .into_iter(),
+                );
+                let (id, from) = (string_or_empty(&message["id"]), from.into_iter().next().unwrap_or_default());
+                let texts = non_blank(
+                    TELNYX_TEXT_POINTERS.into_iter().filter_map(|path| message.pointer(path)).map(string_or_empty),
+                );
+                Ok((kind == "message.received")
+                    .then_some(TextMessage { id, from, texts, is_flagged_opt_out })
+                    .into_iter()
+                    .collect())
             }
             Provider::Bandwidth => {
                 let json = json()?;
                 let received = json
                     .as_array()
-                    .ok_or_else(unreadable)?
+                    .ok_or_else(invalid)?
                     .iter()
-                    .filter(|event| BANDWIDTH_INBOUND.iter().any(|kind| event["type"] == *kind));
-                let read = |message: &Value| Text {
-                    id: text(&message["id"]),
-                    from: text(&message["from"]),
+                    .filter(|event| BANDWIDTH_INBOUND_TYPES.iter().any(|kind| event["type"] == *kind));
+                let parse = |message: &Value| TextMessage {
+                    id: string_or_empty(&message["id"]),
+                    from: string_or_empty(&message["from"]),
                     texts: bandwidth_texts(message),
-                    is_marked: false,
+                    is_flagged_opt_out: false,
                 };
-                Ok(received.map(|event| read(&event["message"])).collect())
+                Ok(received.map(|event| parse(&event["message"])).collect())
             }
         }
     }

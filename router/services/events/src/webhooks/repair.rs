@@ -1,14 +1,15 @@
-//! What a user does about an outbound webhook's deliveries: reads the log, skips, replays, resyncs and tests.
+//! Operations for troubleshooting an outbound webhook: read its delivery log, skip or replay events, resync opt-outs,
+//! and send a test event.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use dnc_clock::{now_ms, time};
+use dnc_clock::{format_rfc3339, now_ms};
 use dnc_cluster::cells;
 use dnc_cluster::shares::Account;
-use dnc_core::catalog::Refusal;
+use dnc_core::catalog::CatalogRejection;
 use dnc_core::cell::CellName;
-use dnc_core::failure::Invalid;
+use dnc_core::failure::InvalidField;
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::release::TENANT_ISOLATION;
@@ -18,67 +19,67 @@ use dnc_proto::v1;
 use futures::{StreamExt, TryStreamExt};
 use serde_json::json;
 
-use super::queue::Outgoing;
+use super::queue::OutgoingEvent;
 use super::send::Attempt;
 use super::{Webhooks, vicidial};
-use crate::event::{Event, Kind, Severity};
+use crate::event::{Event, EventKind, Severity};
 use crate::feeds::Feed;
 use crate::{Error, Message, cursor};
 
-/// The skipped events that a webhook remembers.
+/// The most skipped event IDs that a webhook stores.
 const MAX_SKIPPED: usize = 100;
-/// The feeds that are searched at a time.
-const SEARCHES: usize = 4;
+/// The limit on event feeds that a replay searches concurrently.
+const MAX_CONCURRENT_SEARCHES: usize = 4;
 
-fn outbound(webhook: &Webhook) -> Result<&Outbound, Invalid> {
+fn require_outbound(webhook: &Webhook) -> Result<&Outbound, InvalidField> {
     match &webhook.direction {
-        Direction::Outbound(to) => Ok(to),
-        Direction::Inbound(_) => Err(Invalid::new("name", "must be that of an outbound webhook")),
+        Direction::Outbound(outbound) => Ok(outbound),
+        Direction::Inbound(_) => Err(InvalidField::new("name", "must be that of an outbound webhook")),
     }
 }
 
 impl Webhooks {
-    /// The last attempts and the parked events.
-    pub async fn log(&self, tenant: TenantId, name: &str) -> Result<v1::DeliveryLog, Error> {
+    /// Returns the recent delivery attempts and the parked events (those set aside after the target rejected them).
+    pub async fn delivery_log(&self, tenant: TenantId, name: &str) -> Result<v1::DeliveryLog, Error> {
         let webhook = self.find(tenant, name).await?;
-        outbound(&webhook)?;
-        if self.cluster.known().catalog.level < TENANT_ISOLATION {
+        require_outbound(&webhook)?;
+        if self.cluster.snapshot().catalog.level < TENANT_ISOLATION {
             return Ok(v1::DeliveryLog::default());
         }
         let log = cells::read::<VecDeque<Attempt>>(&self.cluster, CellName::DeliveryLog(webhook.id));
-        let parked = cells::read::<Vec<Outgoing>>(&self.cluster, CellName::Parked(webhook.id));
+        let parked = cells::read::<Vec<OutgoingEvent>>(&self.cluster, CellName::Parked(webhook.id));
         let ((_, log), (_, parked)) = tokio::try_join!(log, parked).map_err(|_| Error::NotReady)?;
-        let shown = |event: Outgoing| v1::ParkedEvent {
+        let to_proto = |event: OutgoingEvent| v1::ParkedEvent {
             event_id: event.id,
             r#type: event.kind,
             phone_number: event.number.map(|number| number.to_string()).unwrap_or_default(),
-            parked_at: time(event.parked_ms),
+            parked_at: format_rfc3339(event.parked_ms),
             problem: event.problem,
         };
         Ok(v1::DeliveryLog {
             attempts: log.into_iter().map(Into::into).collect(),
-            parked: parked.into_iter().map(shown).collect(),
+            parked: parked.into_iter().map(to_proto).collect(),
         })
     }
 
-    /// Gives up events.
+    /// Stops retrying the given events, or all parked events.
     pub async fn skip(&self, tenant: TenantId, request: v1::SkipEventsRequest) -> Result<v1::Webhook, Error> {
         let id = |id: &String| {
             id.parse::<RequestId>()
                 .map(|id| id.to_string())
-                .map_err(|_| Invalid::new("event_ids", "must be event IDs").with_code("event_not_found"))
+                .map_err(|_| InvalidField::new("event_ids", "must be event IDs").with_code("event_not_found"))
         };
         let ids = request.event_ids.iter().map(id).collect::<Result<Vec<_>, _>>()?;
         if ids.is_empty() != request.all_parked || ids.len() > MAX_SKIPPED / 2 {
-            return Err(Invalid::new("event_ids", "must have 1 to 50 IDs, or none with all_parked")
+            return Err(InvalidField::new("event_ids", "must have 1 to 50 IDs, or none with all_parked")
                 .with_code("missing_alternative")
                 .into());
         }
-        let log = self.log(tenant, &request.name).await?;
+        let log = self.delivery_log(tenant, &request.name).await?;
         let failed = log.attempts.iter().filter(|attempt| !attempt.problem.is_empty()).map(|attempt| &attempt.event_id);
-        let known: Vec<&String> = log.parked.iter().map(|event| &event.event_id).chain(failed).collect();
-        if ids.iter().any(|id| !known.contains(&id)) {
-            return Err(Invalid::new(
+        let skippable: Vec<&String> = log.parked.iter().map(|event| &event.event_id).chain(failed).collect();
+        if ids.iter().any(|id| !skippable.contains(&id)) {
+            return Err(InvalidField::new(
                 "event_ids",
                 "must be events that are parked, or that have failed in the delivery log",
             )
@@ -95,46 +96,54 @@ impl Webhooks {
         .await
     }
 
-    /// Sends the events since a time again, including skipped ones.
+    /// Redelivers all events since the requested time, including skipped ones.
     pub async fn replay(&self, tenant: TenantId, request: v1::ReplayEventsRequest) -> Result<v1::Webhook, Error> {
-        let since_ms = suppress::time("since", &request.since)?;
+        let since_ms = suppress::parse_time("since", &request.since)?;
         if since_ms > now_ms() {
-            return Err(Invalid::new("since", "must not be in the future").with_code("date_in_future").into());
+            return Err(InvalidField::new("since", "must not be in the future").with_code("date_in_future").into());
         }
-        outbound(&self.find(tenant, &request.name).await?)?;
-        let known = self.cluster.known();
-        let searches: Vec<_> = Feed::all(&known.catalog).map(|feed| feed.place_at(&self.cluster, since_ms)).collect();
-        let places: Vec<_> = futures::stream::iter(searches)
-            .buffered(SEARCHES)
-            .map(|place| place.ok_or(Error::NotReady))
+        require_outbound(&self.find(tenant, &request.name).await?)?;
+        let snapshot = self.cluster.snapshot();
+        let searches: Vec<_> =
+            Feed::all(&snapshot.catalog).map(|feed| feed.position_at(&self.cluster, since_ms)).collect();
+        let positions: Vec<_> = futures::stream::iter(searches)
+            .buffered(MAX_CONCURRENT_SEARCHES)
+            .map(|position| position.ok_or(Error::NotReady))
             .try_collect()
             .await?;
-        let replay = (RequestId(rand::random()), cursor::write(cursor::tag(&known.catalog), places));
+        let replay = (RequestId(rand::random()), cursor::encode(cursor::cluster_tag(&snapshot.catalog), positions));
         self.change_options(tenant, request.name, |options| {
             (options.replay, options.skipped) = (Some(replay), Vec::new())
         })
         .await
     }
 
-    /// Sends all active opt-outs.
+    /// Resends all of the tenant's active opt-outs.
     pub async fn resync(&self, tenant: TenantId, name: String) -> Result<v1::Webhook, Error> {
         self.change_options(tenant, name, |options| options.resync = Some(RequestId(rand::random()))).await
     }
 
-    /// Sends a test event, also to a paused webhook.
+    /// Sends a test event, even if the webhook is paused.
     pub async fn test(&self, tenant: TenantId, name: &str) -> Result<v1::DeliveryAttempt, Error> {
-        let (webhook, known) = (self.find(tenant, name).await?, self.cluster.known());
-        let _slot = self.forwarding.take(Account::Tenant(tenant), 1, &known.catalog).map_err(|_| Error::Busy)?;
-        let source: Arc<str> =
-            format!("/dnc/tenants/{}", known.catalog.tenants.get(&tenant).ok_or(Refusal::UnknownTenant)?.name).into();
-        let to = outbound(&webhook)?;
-        let number = to.options.vicidial.as_ref().and_then(|_| PhoneNumber::from_u64(vicidial::TEST_NUMBER).ok());
-        let event = Event::now(Kind::Stream("dnc.webhook.test"), Severity::Low, json!({ "webhook": name }));
+        let (webhook, snapshot) = (self.find(tenant, name).await?, self.cluster.snapshot());
+        let _slot = self
+            .forwarding_slots
+            .try_acquire(Account::Tenant(tenant), 1, &snapshot.catalog)
+            .map_err(|_| Error::Busy)?;
+        let source: Arc<str> = format!(
+            "/dnc/tenants/{}",
+            snapshot.catalog.tenants.get(&tenant).ok_or(CatalogRejection::UnknownTenant)?.name
+        )
+        .into();
+        let outbound = require_outbound(&webhook)?;
+        let number = outbound.options.vicidial.as_ref().and_then(|_| PhoneNumber::from_u64(vicidial::TEST_NUMBER).ok());
+        let event = Event::now(EventKind::Stream("dnc.webhook.test"), Severity::Low, json!({ "webhook": name }));
         let message = Message { event: Event { number, ..event }, source, cursor: String::new() };
-        Ok(self.send(&webhook, to, &message.into()).await.0.into())
+        Ok(self.send(&webhook, outbound, &message.into()).await.0.into())
     }
 
-    /// The new edition makes the delivering router start again, with the new options.
+    /// Saves the changed options with a new edition (resource version), which makes the delivering router restart the
+    /// webhook's task.
     async fn change_options(
         &self,
         tenant: TenantId,
@@ -142,20 +151,20 @@ impl Webhooks {
         change: impl FnOnce(&mut OutboundOptions),
     ) -> Result<v1::Webhook, Error> {
         let webhook = self.find(tenant, &name).await?;
-        let mut to = outbound(&webhook)?.clone();
-        change(&mut to.options);
-        let webhook = Webhook { edition: webhook.edition + 1, direction: Direction::Outbound(to), ..webhook };
-        Ok(self.set(tenant, name, webhook, String::new()).await?.webhook.unwrap_or_default())
+        let mut outbound = require_outbound(&webhook)?.clone();
+        change(&mut outbound.options);
+        let webhook = Webhook { edition: webhook.edition + 1, direction: Direction::Outbound(outbound), ..webhook };
+        Ok(self.save(tenant, name, webhook, String::new()).await?.webhook.unwrap_or_default())
     }
 
-    /// Empties the cells of a deleted webhook, which have phone numbers.
-    pub(super) async fn clear_cells(&self, webhook: RequestId) {
-        if self.cluster.known().catalog.level < TENANT_ISOLATION {
+    /// Clears a deleted webhook's parked events and delivery log, because they contain phone numbers.
+    pub(super) async fn clear_stored_events(&self, webhook: RequestId) {
+        if self.cluster.snapshot().catalog.level < TENANT_ISOLATION {
             return;
         }
         for name in [CellName::Parked(webhook), CellName::DeliveryLog(webhook)] {
             if let Ok((version @ 1.., _)) = cells::read::<serde::de::IgnoredAny>(&self.cluster, name).await
-                && cells::replace(&self.cluster, name, version, &Vec::<u8>::new()).await != Ok(true)
+                && cells::compare_and_swap(&self.cluster, name, version, &Vec::<u8>::new()).await != Ok(true)
             {
                 tracing::warn!("failed to delete the delivery log of a deleted webhook");
             }

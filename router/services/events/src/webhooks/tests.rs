@@ -1,4 +1,4 @@
-//! Signatures, targets and words; and what a target is sent.
+//! Tests of signatures, provider payloads and target restrictions, and shared helpers for the webhook tests.
 
 mod receiving;
 mod sending;
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use dnc_cluster::testing::Fake;
+use dnc_cluster::testing::FakeCluster;
 use dnc_core::catalog::Change;
 use dnc_core::tenant::DEFAULT_TENANT_ID;
 use dnc_core::webhook::{Direction, Inbound, Provider};
@@ -16,25 +16,25 @@ use ring::signature::{Ed25519KeyPair, KeyPair};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use super::providers::Text;
+use super::providers::TextMessage;
 use super::*;
 use crate::tests::{events, publish};
 use crate::{EventOptions, cursor};
 
-fn headers(all: &[(&'static str, &str)]) -> HeaderMap {
-    all.iter().map(|(name, value)| (HeaderName::from_static(name), value.parse().expect("a value"))).collect()
+fn headers(pairs: &[(&'static str, &str)]) -> HeaderMap {
+    pairs.iter().map(|(name, value)| (HeaderName::from_static(name), value.parse().expect("a value"))).collect()
 }
 
-fn from(provider: Provider, url: &str) -> Inbound {
+fn inbound_config(provider: Provider, url: &str) -> Inbound {
     Inbound { provider, url: url.into(), scope: String::new(), options: Default::default() }
 }
 
 #[test]
-fn a_signature_is_that_of_the_standard() {
-    let key = sign::key("whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw").expect("a secret");
+fn signature_matches_the_standard_test_vector() {
+    let key = sign::parse_secret("whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw").expect("a secret");
     let signed = sign::signatures(&[key], "msg_p5jXN8AQM9LWM0D4loKWxJek", 1_614_265_330, r#"{"test": 2432232314}"#);
     assert_eq!(signed, "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE=");
-    assert!(sign::key(&sign::secret()).is_ok() && sign::key("whsec_c2hvcnQ=").is_err());
+    assert!(sign::parse_secret(&sign::generate_secret()).is_ok() && sign::parse_secret("whsec_c2hvcnQ=").is_err());
 }
 
 #[test]
@@ -42,7 +42,11 @@ fn twilio_signs_its_url_and_all_fields() {
     let body = "To=%2B18005551212&CallSid=CA1234567890ABCDE&Caller=%2B14158675309&Digits=1234&From=%2B14158675309";
     let headers = headers(&[("x-twilio-signature", "RSOYDt4T1cUTdK1PDd93/VVr8B8=")]);
     let is_signed = |url, body: &str| {
-        Request { headers: &headers, body: body.as_bytes() }.is_signed(&from(Provider::Twilio, url), "12345", 0)
+        InboundRequest { headers: &headers, body: body.as_bytes() }.is_signed(
+            &inbound_config(Provider::Twilio, url),
+            "12345",
+            0,
+        )
     };
     assert!(
         is_signed("https://mycompany.com/myapp.php?foo=1&bar=2", body)
@@ -53,13 +57,13 @@ fn twilio_signs_its_url_and_all_fields() {
 }
 
 #[test]
-fn telnyx_signs_its_body_for_five_minutes() {
+fn telnyx_signature_covers_the_body_and_expires_after_5_minutes() {
     let key = Ed25519KeyPair::from_seed_unchecked(&[7; 32]).expect("a key");
     let headers =
         headers(&[("telnyx-timestamp", "1000"), ("telnyx-signature-ed25519", &STANDARD.encode(key.sign(b"1000|{}")))]);
     let is_signed = |body, now| {
-        Request { headers: &headers, body }.is_signed(
-            &from(Provider::Telnyx, ""),
+        InboundRequest { headers: &headers, body }.is_signed(
+            &inbound_config(Provider::Telnyx, ""),
             &STANDARD.encode(key.public_key()),
             now,
         )
@@ -68,18 +72,24 @@ fn telnyx_signs_its_body_for_five_minutes() {
 }
 
 #[test]
-fn only_what_people_have_sent_is_a_text() {
-    let texts = |provider, body: &str| Request { headers: &HeaderMap::new(), body: body.as_bytes() }.texts(provider);
-    let one = |is_marked| {
-        Ok(vec![Text { id: "m".into(), from: "+12015550100".into(), texts: vec!["no more".into()], is_marked }])
+fn inbound_messages_are_parsed_and_delivery_reports_ignored() {
+    let texts =
+        |provider, body: &str| InboundRequest { headers: &HeaderMap::new(), body: body.as_bytes() }.messages(provider);
+    let expected = |is_flagged_opt_out| {
+        Ok(vec![TextMessage {
+            id: "m".into(),
+            from: "+12015550100".into(),
+            texts: vec!["no more".into()],
+            is_flagged_opt_out,
+        }])
     };
     let twilio = "MessageSid=m&From=rcs%3A%2B12015550100&Body=no+more&OptOutType=STOP&SmsStatus=received";
     let telnyx = r#"{"data":{"event_type":"message.received","payload":{"id":"m","from":{"phone_number":"+12015550100"},"text":"no more"}}}"#;
     let bandwidth = r#"[{"type":"message-received","message":{"id":"m","from":"+12015550100","text":"no more"}}]"#;
-    for (provider, body, is_marked) in
+    for (provider, body, is_flagged_opt_out) in
         [(Provider::Twilio, twilio, true), (Provider::Telnyx, telnyx, false), (Provider::Bandwidth, bandwidth, false)]
     {
-        assert_eq!(texts(provider, body), one(is_marked));
+        assert_eq!(texts(provider, body), expected(is_flagged_opt_out));
         assert_eq!(texts(provider, &body.replace("received", "delivered")), Ok(Vec::new()));
         assert!(texts(provider, "{}").is_err());
     }
@@ -88,8 +98,9 @@ fn only_what_people_have_sent_is_a_text() {
 #[test]
 fn a_stop_is_found_in_rcs_whatsapp_and_button_messages() {
     let texts = |provider, body: String| {
-        let found = Request { headers: &HeaderMap::new(), body: body.as_bytes() }.texts(provider).expect("a message");
-        found.into_iter().flat_map(|message| message.texts).collect::<Vec<_>>()
+        let messages =
+            InboundRequest { headers: &HeaderMap::new(), body: body.as_bytes() }.messages(provider).expect("a message");
+        messages.into_iter().flat_map(|message| message.texts).collect::<Vec<_>>()
     };
     for body in [r#"{"text":"STOP"}"#, r#"{"text":{"body":"STOP"}}"#, r#"{"suggestion_response":{"text":"STOP"}}"#] {
         let json = format!(r#"{{"data":{{"event_type":"message.received","payload":{{"body":{body}}}}}}}"#);
@@ -107,10 +118,10 @@ fn a_stop_is_found_in_rcs_whatsapp_and_button_messages() {
 }
 
 #[test]
-fn a_whatsapp_sender_with_a_user_id_is_known_by_its_number() {
+fn whatsapp_user_id_resolves_to_phone_number() {
     let body = b"From=whatsapp%3AUS.1234567890&WaId=12015550100&Body=STOP";
-    let found = Request { headers: &HeaderMap::new(), body }.texts(Provider::Twilio).expect("a message");
-    assert_eq!(found[0].from, "+12015550100");
+    let messages = InboundRequest { headers: &HeaderMap::new(), body }.messages(Provider::Twilio).expect("a message");
+    assert_eq!(messages[0].from, "+12015550100");
 }
 
 #[test]
@@ -118,10 +129,12 @@ fn a_forwarded_twilio_request_is_signed_for_its_new_url_with_the_same_algorithm(
     for settings in ["", "key=k,algorithm=HMAC_SHA256"] {
         let (body, url) = (b"Body=hi".as_slice(), "https://crm.example/sms");
         let original = headers(&[("x-twilio-webhooks-signature-settings", settings)]);
-        let headers = Request { headers: &original, body }.forwarded_headers(Provider::Twilio, url, "token");
+        let headers = InboundRequest { headers: &original, body }.forwarded_headers(Provider::Twilio, url, "token");
         let signature = STANDARD.decode(&headers["x-twilio-signature"]).expect("base64");
         assert_eq!(signature.len(), if settings.is_empty() { 20 } else { 32 });
-        let is_signed = |url| Request { headers: &headers, body }.is_signed(&from(Provider::Twilio, url), "token", 0);
+        let is_signed = |url| {
+            InboundRequest { headers: &headers, body }.is_signed(&inbound_config(Provider::Twilio, url), "token", 0)
+        };
         assert!(is_signed("https://crm.example/sms#rc=5&rp=all") && !is_signed("https://crm.example/"));
     }
 }
@@ -134,13 +147,15 @@ fn retry_after_is_seconds_or_a_date() {
 }
 
 #[test]
-fn a_target_is_public_and_has_tls_unless_its_network_is_named() {
-    let (public, named) = (Targets::new(&[]), Targets::new(&["10.1.0.0/16".parse().expect("a network")]));
-    let inside = "127.0.0.1 2130706433 0x7f.1 0.0.0.0 10.2.0.1 172.16.0.1 192.168.0.1 169.254.0.1 100.64.0.1 [::1] [fd00::1] [fe80::1] \
+fn target_must_be_public_https_unless_allowlisted() {
+    let (public, allowlisted) =
+        (TargetClients::new(&[]), TargetClients::new(&["10.1.0.0/16".parse().expect("a network")]));
+    let private_hosts = "127.0.0.1 2130706433 0x7f.1 0.0.0.0 10.2.0.1 172.16.0.1 192.168.0.1 169.254.0.1 100.64.0.1 [::1] [fd00::1] [fe80::1] \
                   [::ffff:10.2.0.1] [64:ff9b::a02:1] [2002:a02:1::1]";
-    for host in inside.split_whitespace() {
+    for host in private_hosts.split_whitespace() {
         assert!(
-            public.read(&format!("https://{host}/")).is_err() && named.read(&format!("https://{host}/")).is_err(),
+            public.parse_url(&format!("https://{host}/")).is_err()
+                && allowlisted.parse_url(&format!("https://{host}/")).is_err(),
             "{host}"
         );
     }
@@ -151,66 +166,72 @@ fn a_target_is_public_and_has_tls_unless_its_network_is_named() {
         "https://user:word@crm.example/",
         "crm.example",
     ] {
-        assert!(public.read(url).is_err(), "{url}");
+        assert!(public.parse_url(url).is_err(), "{url}");
     }
-    assert!(public.read("https://crm.example/dnc").is_ok() && named.read("http://10.1.0.1:8080/").is_ok());
+    assert!(
+        public.parse_url("https://crm.example/dnc").is_ok() && allowlisted.parse_url("http://10.1.0.1:8080/").is_ok()
+    );
 }
 
-/// A target on loopback that takes all, and what it has taken.
-async fn target() -> (u16, mpsc::Receiver<(HeaderMap, String)>) {
+/// Starts a loopback server that accepts every request. Returns its port and a channel of the requests.
+async fn start_target() -> (u16, mpsc::Receiver<(HeaderMap, String)>) {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
-    let (port, (taken, taking)) = (listener.local_addr().expect("bound").port(), mpsc::channel(1 << 17));
-    let take = axum::routing::post(async move |headers: HeaderMap, body: String| drop(taken.try_send((headers, body))));
-    tokio::spawn(axum::serve(listener, axum::Router::new().route("/", take)).into_future());
-    (port, taking)
+    let (port, (sender, receiver)) = (listener.local_addr().expect("bound").port(), mpsc::channel(1 << 17));
+    let handler =
+        axum::routing::post(async move |headers: HeaderMap, body: String| drop(sender.try_send((headers, body))));
+    tokio::spawn(axum::serve(listener, axum::Router::new().route("/", handler)).into_future());
+    (port, receiver)
 }
 
 #[tokio::test]
-async fn a_name_that_leads_inside_is_not_connected_to() {
-    let (port, _taken) = target().await;
-    let request = Targets::new(&[]).post(&format!("https://localhost:{port}/")).expect("a name says nothing yet");
-    assert!(dnc_remote::http_cause(request.send().await.expect_err("it is inside")).contains("private_targets"));
+async fn hostname_with_private_address_is_blocked() {
+    let (port, _requests) = start_target().await;
+    let request =
+        TargetClients::new(&[]).post(&format!("https://localhost:{port}/")).expect("the hostname is not resolved yet");
+    assert!(
+        dnc_remote::http_cause(request.send().await.expect_err("the address is private")).contains("private_targets")
+    );
 }
 
-/// Webhooks that may send to loopback.
-pub fn on_loopback(fake: &Fake) -> Webhooks {
-    let folder = tempfile::tempdir().expect("a folder");
+/// Creates a webhook service that may send to loopback addresses.
+pub fn loopback_webhooks(fake: &FakeCluster) -> Webhooks {
+    let dir = tempfile::tempdir().expect("temp dir");
     let options =
         EventOptions { private_targets: vec!["127.0.0.0/8".parse().expect("a network")], ..EventOptions::default() };
-    std::fs::write(folder.path().join("key"), "05".repeat(32)).expect("written");
-    let secrets = Secrets::load(&folder.path().join("key")).expect("a key");
+    std::fs::write(dir.path().join("key"), "05".repeat(32)).expect("written");
+    let secrets = Secrets::load(&dir.path().join("key")).expect("a key");
     Webhooks::new(events(fake, &options), Suppressions::new(fake.shared(), Duration::from_secs(1)))
         .with_secrets(secrets)
 }
 
 #[tokio::test]
-async fn a_restored_webhook_sends_nothing_until_it_is_resumed_and_a_new_secret_signs_beside_the_old_one() {
-    let (fake, (port, mut taken)) = (Fake::upgraded(), target().await);
-    let webhooks = on_loopback(&fake);
+async fn restored_webhook_is_paused_and_rotation_signs_with_both_secrets() {
+    let (fake, (port, mut requests)) = (FakeCluster::upgraded(), start_target().await);
+    let webhooks = loopback_webhooks(&fake);
     let (tenant, name) = (DEFAULT_TENANT_ID, String::from("crm"));
-    let asked =
+    let request =
         v1::CreateWebhookRequest { name: name.clone(), url: format!("http://127.0.0.1:{port}/"), ..Default::default() };
-    let old = webhooks.create(tenant, asked.clone()).await.expect("made").secret;
-    assert!(webhooks.create(tenant, asked).await.is_err_and(|why| why.to_string().contains("already")));
-    let held = || fake.known().catalog.tenants.get(&tenant).expect("a tenant").webhooks[&name].clone();
-    let mut webhook = held();
-    if let Direction::Outbound(to) = &mut webhook.direction {
-        (to.from, webhook.edition) = (cursor::write(7, [cursor::Place::default(); 18]), 2);
+    let old_secret = webhooks.create(tenant, request.clone()).await.expect("created").secret;
+    assert!(webhooks.create(tenant, request).await.is_err_and(|error| error.to_string().contains("already")));
+    let stored = || fake.snapshot().catalog.tenants.get(&tenant).expect("a tenant").webhooks[&name].clone();
+    let mut webhook = stored();
+    if let Direction::Outbound(outbound) = &mut webhook.direction {
+        (outbound.from, webhook.edition) = (cursor::encode(7, [cursor::EventPosition::default(); 18]), 2);
     }
     fake.change(Change::SetWebhook { tenant, name: name.clone(), webhook: Box::new(webhook) });
     publish(&fake, tenant, 201, 0..1);
 
-    tokio::spawn(webhooks.clone().keep_delivering(CancellationToken::new()));
-    fake.shared().wait_for(Duration::from_secs(20), |_| held().edition == 3).await.expect("it is paused");
+    tokio::spawn(webhooks.clone().run_dispatcher(CancellationToken::new()));
+    fake.shared().wait_for(Duration::from_secs(20), |_| stored().edition == 3).await.expect("the webhook should pause");
     let listed = webhooks.list(tenant).await.expect("listed").webhooks.remove(0);
-    assert!(listed.state == "paused" && listed.problem.contains("restored") && taken.is_empty(), "{listed:?}");
+    assert!(listed.state == "paused" && listed.problem.contains("restored") && requests.is_empty(), "{listed:?}");
     let resumed =
         v1::UpdateWebhookRequest { name: name.clone(), paused: Some(false), rotate: true, ..Default::default() };
-    let new = webhooks.update(tenant, resumed).await.expect("resumed").secret;
+    let new_secret = webhooks.update(tenant, resumed).await.expect("resumed").secret;
     let (headers, body) =
-        tokio::time::timeout(Duration::from_secs(20), taken.recv()).await.ok().flatten().expect("an event");
-    let header = |name| headers[name].to_str().expect("a text");
-    let keys = [new, old].map(|secret| sign::key(&secret).expect("a secret"));
+        tokio::time::timeout(Duration::from_secs(20), requests.recv()).await.ok().flatten().expect("an event");
+    let header = |name| headers[name].to_str().expect("an ASCII header");
+    let keys = [new_secret, old_secret].map(|secret| sign::parse_secret(&secret).expect("a secret"));
     let signed =
         sign::signatures(&keys, header("webhook-id"), header("webhook-timestamp").parse().expect("seconds"), &body);
     assert!(

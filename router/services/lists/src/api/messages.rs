@@ -1,6 +1,6 @@
-//! Registries, their versions and their syncs as messages.
+//! Converts registries, list versions and sync records to protobuf messages.
 
-use dnc_api::messages::{area_names, at, released_notes, tenant_name, undecided_note};
+use dnc_api::messages::{area_names, legacy_notes, millis_to_proto, tenant_name, undecided_note};
 use dnc_clock as clock;
 use dnc_core::catalog::Catalog;
 use dnc_core::hex;
@@ -8,48 +8,48 @@ use dnc_core::registry::{
     Coverage, LoadReport, Registry, RegistryKind, Settings, StateList, SyncRecord, Version, VersionState, Waiver,
 };
 use dnc_core::tenant::AreaSet;
-use dnc_core::verdict::Now;
+use dnc_core::verdict::CheckTime;
 use dnc_proto::v1;
 use jiff::civil::Date;
 
-use crate::import::{self, Activated};
+use crate::import::{self, Activation};
 use crate::registries::gaps;
 use crate::schedule::Schedule;
 
-/// How much is told of a registry.
+/// How much detail a registry message includes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Detail {
-    /// Versions without the areas that each covers: for lists of registries.
+    /// Omits per-version coverage, coverage gaps and notes. Used when listing registries.
     Brief,
-    /// All there is.
-    Whole,
+    /// Includes everything.
+    Full,
 }
 
-/// All registries.
-pub fn registries(catalog: &Catalog) -> v1::ListRegistriesResponse {
-    let told = |found| registry(catalog, found, Detail::Brief);
+/// Lists all registries with [`Detail::Brief`].
+pub fn registries_to_proto(catalog: &Catalog) -> v1::ListRegistriesResponse {
+    let to_proto = |registry| registry_to_proto(catalog, registry, Detail::Brief);
     v1::ListRegistriesResponse {
-        registries: catalog.registries.values().map(told).collect(),
+        registries: catalog.registries.values().map(to_proto).collect(),
         revision: catalog.revision,
     }
 }
 
-/// A registry.
-pub fn registry(catalog: &Catalog, registry: &Registry, detail: Detail) -> v1::Registry {
-    registry_at(catalog, registry, detail, clock::now())
+/// Converts a registry, computing list ages from the current time.
+pub fn registry_to_proto(catalog: &Catalog, registry: &Registry, detail: Detail) -> v1::Registry {
+    registry_to_proto_at(catalog, registry, detail, clock::now())
 }
 
-fn registry_at(catalog: &Catalog, registry: &Registry, detail: Detail, now: Now) -> v1::Registry {
+fn registry_to_proto_at(catalog: &Catalog, registry: &Registry, detail: Detail, now: CheckTime) -> v1::Registry {
     let active = registry.active_version().map(|(_, content)| content);
-    let oldest = active.and_then(|content| content.coverage.oldest());
+    let oldest = active.and_then(|content| content.coverage.oldest_list_date());
     let settings = &registry.settings;
-    let of_state = |source: fn(StateList, &Settings) -> Option<&'static str>| match registry.kind {
-        RegistryKind::State => source(StateList::of(settings), settings).unwrap_or_default().to_owned(),
+    let state_citation = |source: fn(StateList, &Settings) -> Option<&'static str>| match registry.kind {
+        RegistryKind::State => source(StateList::for_settings(settings), settings).unwrap_or_default().to_owned(),
         _ => String::new(),
     };
-    let uncovered = if detail == Detail::Whole { gaps::uncovered(catalog, registry) } else { Vec::new() };
+    let uncovered = if detail == Detail::Full { gaps::uncovered(catalog, registry) } else { Vec::new() };
     let mut notes = Vec::new();
-    if detail == Detail::Whole {
+    if detail == Detail::Full {
         notes = gaps::notes(registry, &uncovered, now.today);
         let undecided = catalog.tenants.values().filter(|tenant| tenant.is_undecided(registry));
         notes.extend(undecided.map(|tenant| undecided_note(tenant, registry)));
@@ -62,32 +62,37 @@ fn registry_at(catalog: &Catalog, registry: &Registry, detail: Detail, now: Now)
         max_age_days: settings.max_age_days.into(),
         active_version: registry.active.map_or(0, |id| id.0),
         numbers: active.map_or(0, |content| content.numbers),
-        coverage: active.map_or_else(Vec::new, |content| coverage(&content.coverage)),
-        covers_everywhere: active.is_some_and(|content| content.coverage.areas().is_none()),
+        coverage: active.map_or_else(Vec::new, |content| coverage_to_proto(&content.coverage)),
+        covers_everywhere: active.is_some_and(|content| content.coverage.area_count().is_none()),
         owner: registry.owner.map_or_else(String::new, |owner| tenant_name(catalog, owner)),
         state: registry.state_at(now.ms).as_str().into(),
-        settings: Some(self::settings(settings)),
+        settings: Some(self::settings_to_proto(settings)),
         has_key: settings.fetch.as_ref().is_some_and(|fetch| fetch.key.is_some()),
         edition: registry.edition,
-        created_at: at(registry.created_ms),
+        created_at: millis_to_proto(registry.created_ms),
         oldest_list_date: oldest.map_or_else(String::new, |date| date.to_string()),
-        stale_in_days: oldest.map(|date| days(i64::from(settings.max_age_days) - age_days(date, now.today))),
-        last_sync: registry.sync.last().map(sync),
-        next_sync: next_sync(registry, now.ms).and_then(at),
-        versions: registry.versions.values().rev().map(|found| version(registry, found, detail, now.today)).collect(),
-        max_age_source: of_state(|list, settings| {
-            (settings.max_age_days == list.max_age_days).then_some(list.published)
+        stale_in_days: oldest.map(|date| saturate_i32(i64::from(settings.max_age_days) - age_days(date, now.today))),
+        last_sync: registry.sync.last().map(sync_to_proto),
+        next_sync: next_sync_ms(registry, now.ms).and_then(millis_to_proto),
+        versions: registry
+            .versions
+            .values()
+            .rev()
+            .map(|version| version_to_proto(registry, version, detail, now.today))
+            .collect(),
+        max_age_source: state_citation(|list, settings| {
+            (settings.max_age_days == list.max_age_days).then_some(list.schedule_citation)
         }),
-        relationship_source: of_state(|list, settings| {
-            (settings.exemption_months == list.months).then_some(list.relationships)
+        relationship_source: state_citation(|list, settings| {
+            (settings.exemption_months == list.months).then_some(list.ebr_citation)
         }),
         uncovered: area_names(&uncovered),
-        notes: released_notes(&notes),
+        notes: legacy_notes(&notes),
         diagnostics: notes,
     }
 }
 
-fn settings(settings: &Settings) -> v1::RegistrySettings {
+fn settings_to_proto(settings: &Settings) -> v1::RegistrySettings {
     let fetch = settings.fetch.as_ref();
     let schedule = settings.schedule.clone();
     v1::RegistrySettings {
@@ -105,10 +110,10 @@ fn settings(settings: &Settings) -> v1::RegistrySettings {
         default_country: Some(settings.reading.default_country.into()),
         national_digits: Some(settings.reading.national_digits.unwrap_or(0).into()),
         file_names: Some(settings.reading.names.as_ref().map_or_else(String::new, ToString::to_string)),
-        covers: Some(settings.reading.covers.as_ref().map_or_else(String::new, named)),
+        covers: Some(settings.reading.covers.as_ref().map_or_else(String::new, format_areas)),
         url: Some(fetch.map_or_else(String::new, |fetch| fetch.url.clone())),
         lookup_url: Some(fetch.map_or_else(String::new, |fetch| fetch.lookup_url.clone())),
-        // Stored for fetching, and for nobody to read.
+        // The key is write-only: syncs use it, and the API never returns it.
         api_key: None,
         schedule: Some(schedule.map_or_else(v1::Schedule::default, |schedule| v1::Schedule {
             cron: schedule.cron,
@@ -119,19 +124,19 @@ fn settings(settings: &Settings) -> v1::RegistrySettings {
         subscription_account: Some(settings.subscription.account.clone()),
         accessed_by: Some(settings.subscription.accessed_by.clone()),
         campaign: Some(settings.subscription.campaign.clone()),
-        waivers: Some(v1::Waivers { waivers: settings.waivers.iter().map(waiver).collect() }),
+        waivers: Some(v1::Waivers { waivers: settings.waivers.iter().map(waiver_to_proto).collect() }),
     }
 }
 
-/// Areas as they can be set.
-fn named(areas: &AreaSet) -> String {
+/// Formats areas in the syntax that the `covers` setting accepts.
+fn format_areas(areas: &AreaSet) -> String {
     match areas {
         AreaSet::All => "all".into(),
         AreaSet::These(areas) => areas.iter().map(ToString::to_string).collect::<Vec<_>>().join(","),
     }
 }
 
-fn waiver(waiver: &Waiver) -> v1::Waiver {
+fn waiver_to_proto(waiver: &Waiver) -> v1::Waiver {
     let areas = match &waiver.areas {
         AreaSet::All => None,
         AreaSet::These(areas) => Some(area_names(areas)),
@@ -144,7 +149,8 @@ fn waiver(waiver: &Waiver) -> v1::Waiver {
     }
 }
 
-/// How a version stands, in the word that callers read.
+/// Returns the API's name for a version's state. An inactive sealed version is `held` if it was never active, and
+/// `kept` otherwise.
 fn version_state(registry: &Registry, version: &Version) -> &'static str {
     match &version.state {
         _ if registry.active == Some(version.id) => "active",
@@ -155,39 +161,39 @@ fn version_state(registry: &Registry, version: &Version) -> &'static str {
     }
 }
 
-fn version(registry: &Registry, version: &Version, detail: Detail, today: Date) -> v1::RegistryVersion {
+fn version_to_proto(registry: &Registry, version: &Version, detail: Detail, today: Date) -> v1::RegistryVersion {
     let content = version.content();
-    let covers = content.map(|content| &content.coverage);
-    let oldest = covers.and_then(Coverage::oldest);
-    let areas = covers.and_then(Coverage::areas).unwrap_or(0);
+    let coverage = content.map(|content| &content.coverage);
+    let oldest = coverage.and_then(Coverage::oldest_list_date);
+    let areas = coverage.and_then(Coverage::area_count).unwrap_or(0);
     v1::RegistryVersion {
         id: version.id.0,
         state: version_state(registry, version).into(),
         active: registry.active == Some(version.id),
         parent: version.parent().map_or(0, |id| id.0),
-        begun_at: at(version.begun_ms),
-        activated_at: at(version.activated_ms),
+        begun_at: millis_to_proto(version.begun_ms),
+        activated_at: millis_to_proto(version.activated_ms),
         numbers: content.map_or(0, |content| content.numbers),
-        covers_everywhere: matches!(covers, Some(Coverage::Everywhere(_))),
+        covers_everywhere: matches!(coverage, Some(Coverage::Everywhere(_))),
         areas: u32::try_from(areas).unwrap_or(u32::MAX),
-        coverage: match (detail, covers) {
-            (Detail::Whole, Some(covers)) => coverage(covers),
+        coverage: match (detail, coverage) {
+            (Detail::Full, Some(coverage)) => coverage_to_proto(coverage),
             _ => Vec::new(),
         },
         oldest_list_date: oldest.map_or_else(String::new, |date| date.to_string()),
-        age_days: oldest.map(|date| days(age_days(date, today))),
-        report: content.map(|content| report(&content.report)),
+        age_days: oldest.map(|date| saturate_i32(age_days(date, today))),
+        report: content.map(|content| report_to_proto(&content.report)),
     }
 }
 
-/// The versions of a registry on their own, newest first.
-pub fn versions(registry: &Registry, revision: u64) -> v1::ListVersionsResponse {
-    let versions = registry.versions.values().rev().map(|known| version_alone(registry, known)).collect();
+/// Lists a registry's versions, newest first.
+pub fn versions_to_proto(registry: &Registry, revision: u64) -> v1::ListVersionsResponse {
+    let versions = registry.versions.values().rev().map(|version| version_summary(registry, version)).collect();
     v1::ListVersionsResponse { registry: registry.name.clone(), versions, revision }
 }
 
-fn version_alone(registry: &Registry, version: &Version) -> v1::Version {
-    let begun = v1::Version {
+fn version_summary(registry: &Registry, version: &Version) -> v1::Version {
+    let base = v1::Version {
         id: version.id.0,
         state: version_state(registry, version).into(),
         parent: version.parent().map_or(0, |id| id.0),
@@ -196,14 +202,14 @@ fn version_alone(registry: &Registry, version: &Version) -> v1::Version {
         ..v1::Version::default()
     };
     let Some(content) = version.content() else {
-        return begun;
+        return base;
     };
     let report = &content.report;
     v1::Version {
         numbers: content.numbers,
-        areas: content.coverage.areas().map_or(0, |areas| areas as u64),
-        covers_everywhere: content.coverage.areas().is_none(),
-        list_date: content.coverage.oldest().map_or_else(String::new, |date| date.to_string()),
+        areas: content.coverage.area_count().map_or(0, |areas| areas as u64),
+        covers_everywhere: content.coverage.area_count().is_none(),
+        list_date: content.coverage.oldest_list_date().map_or_else(String::new, |date| date.to_string()),
         processed: report.processed,
         added: report.added,
         dropped: report.dropped,
@@ -211,28 +217,28 @@ fn version_alone(registry: &Registry, version: &Version) -> v1::Version {
         failed: report.failed,
         duration_ms: report.duration_ms,
         forced: report.forced,
-        objections: objections(report),
-        ..begun
+        objections: objections_to_proto(report),
+        ..base
     }
 }
 
-/// A version that was made active, in the catalog that has it so.
-pub fn activated(catalog: &Catalog, done: Activated) -> v1::ActivateVersionResponse {
-    let registry = catalog.registry_named(&done.registry);
-    let notes = registry.map(|found| gaps::notes(found, &gaps::uncovered(catalog, found), clock::now().today));
-    let notes = [notes.unwrap_or_default(), done.notes].concat();
+/// Builds the response to an activation or rollback. `catalog` must already include the activation.
+pub fn activation_to_proto(catalog: &Catalog, activation: Activation) -> v1::ActivateVersionResponse {
+    let registry = catalog.registry_named(&activation.registry);
+    let notes = registry.map(|registry| gaps::notes(registry, &gaps::uncovered(catalog, registry), clock::now().today));
+    let notes = [notes.unwrap_or_default(), activation.notes].concat();
     v1::ActivateVersionResponse {
-        registry: done.registry,
-        version: done.version.0,
-        before: done.before.map_or(0, |id| id.0),
-        numbers: done.numbers,
-        revision: done.revision,
-        notes: released_notes(&notes),
+        registry: activation.registry,
+        version: activation.version.0,
+        before: activation.previous.map_or(0, |id| id.0),
+        numbers: activation.numbers,
+        revision: activation.revision,
+        notes: legacy_notes(&notes),
         diagnostics: notes,
     }
 }
 
-fn report(report: &LoadReport) -> v1::LoadReport {
+fn report_to_proto(report: &LoadReport) -> v1::LoadReport {
     v1::LoadReport {
         processed: report.processed,
         added: report.added,
@@ -241,28 +247,29 @@ fn report(report: &LoadReport) -> v1::LoadReport {
         failed: report.failed,
         duration_ms: report.duration_ms,
         forced: report.forced,
-        objections: objections(report),
+        objections: objections_to_proto(report),
     }
 }
 
-fn objections(report: &LoadReport) -> Vec<v1::Objection> {
-    report.objections.iter().flatten().map(import::shown_objection).collect()
+fn objections_to_proto(report: &LoadReport) -> Vec<v1::Objection> {
+    report.objections.iter().flatten().map(import::objection_to_proto).collect()
 }
 
-/// When a registry is due: as the catalog says, or by its schedule as long as that says nothing.
-pub fn next_sync(registry: &Registry, now_ms: u64) -> Option<u64> {
-    let scheduled = registry.settings.schedule.as_ref().filter(|_| registry.is_consulted());
-    let by_schedule = || Schedule::of(scheduled?).ok()?.next_after(now_ms);
+/// Returns when the next sync is due, in Unix milliseconds: the time stored in the catalog, or else the schedule's next
+/// occurrence.
+pub fn next_sync_ms(registry: &Registry, now_ms: u64) -> Option<u64> {
+    let scheduled = registry.settings.schedule.as_ref().filter(|_| registry.is_in_use());
+    let by_schedule = || Schedule::from_stored(scheduled?).ok()?.next_after(now_ms);
     registry.sync.next_ms.or_else(by_schedule)
 }
 
-/// What came of a sync.
-pub fn sync(record: &SyncRecord) -> v1::SyncRecord {
+/// Converts an entry of a registry's sync history.
+pub fn sync_to_proto(record: &SyncRecord) -> v1::SyncRecord {
     v1::SyncRecord {
         id: format!("{:032x}", record.sync),
         trigger: record.trigger.as_str().into(),
-        started_at: at(record.started_ms),
-        completed_at: at(record.completed_ms),
+        started_at: millis_to_proto(record.started_ms),
+        completed_at: millis_to_proto(record.completed_ms),
         outcome: record.outcome.as_str().into(),
         version: record.version.map_or(0, |id| id.0),
         added: record.added,
@@ -272,7 +279,7 @@ pub fn sync(record: &SyncRecord) -> v1::SyncRecord {
     }
 }
 
-fn coverage(coverage: &Coverage) -> Vec<v1::AreaCoverage> {
+fn coverage_to_proto(coverage: &Coverage) -> Vec<v1::AreaCoverage> {
     let Coverage::Areas(areas) = coverage else {
         return Vec::new();
     };
@@ -288,12 +295,12 @@ fn coverage(coverage: &Coverage) -> Vec<v1::AreaCoverage> {
         .collect()
 }
 
-/// A time; none for 0, which stands for never.
+/// Returns the days from `date` to `today`, or 0 if `date` is in the future.
 fn age_days(date: Date, today: Date) -> i64 {
     today.since(date).map_or(i64::MAX, |span| i64::from(span.get_days()).max(0))
 }
 
-fn days(days: i64) -> i32 {
+fn saturate_i32(days: i64) -> i32 {
     i32::try_from(days).unwrap_or(if days < 0 { i32::MIN } else { i32::MAX })
 }
 
@@ -301,7 +308,7 @@ fn days(days: i64) -> i32 {
 mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
-    use dnc_cluster::testing::Fake;
+    use dnc_cluster::testing::FakeCluster;
     use dnc_core::catalog::{Change, Decision};
     use dnc_core::registry::{Content, Source};
     use jiff::civil::date;
@@ -313,16 +320,16 @@ mod tests {
     }
 
     #[test]
-    fn a_registry_says_when_its_oldest_list_is_too_old() {
-        let fake = Fake::founded();
-        let id = fake.known().catalog.registry_named("federal").expect("there").id;
+    fn registry_reports_days_until_oldest_list_expires() {
+        let fake = FakeCluster::bootstrapped();
+        let id = fake.snapshot().catalog.registry_named("federal").expect("registry exists").id;
         let Decision::Version { id: version, .. } =
             fake.change(Change::BeginVersion { registry: id, load: 1, now_ms: 5 })
         else {
-            panic!("no version");
+            panic!("expected a new version");
         };
         let areas = [("201", date(2026, 11, 1)), ("202", date(2026, 10, 22))];
-        let areas = areas.map(|(area, list_date)| (area.parse().expect("an area"), source(list_date)));
+        let areas = areas.map(|(area, list_date)| (area.parse().expect("valid area code"), source(list_date)));
         let content = Content {
             coverage: Coverage::Areas(areas.into()),
             numbers: 10,
@@ -334,22 +341,22 @@ mod tests {
         };
         fake.change(Change::SealVersion { registry: id, version, content });
         fake.change(Change::Activate { registry: id, version, from: None, now_ms: 9 });
-        let known = fake.known();
-        let found = &known.catalog.registries[&id];
+        let snapshot = fake.snapshot();
+        let registry = &snapshot.catalog.registries[&id];
         for (today, stale_in) in [(date(2026, 11, 21), 1), (date(2026, 11, 22), 0), (date(2026, 11, 25), -3)] {
-            let told = registry_at(&known.catalog, found, Detail::Whole, Now { today, ms: 10 });
-            assert_eq!(told.stale_in_days, Some(stale_in), "{today}");
-            assert_eq!(told.oldest_list_date, "2026-10-22");
+            let message = registry_to_proto_at(&snapshot.catalog, registry, Detail::Full, CheckTime { today, ms: 10 });
+            assert_eq!(message.stale_in_days, Some(stale_in), "{today}");
+            assert_eq!(message.oldest_list_date, "2026-10-22");
         }
-        let now = Now { today: date(2026, 11, 21), ms: 10 };
-        let whole = registry_at(&known.catalog, found, Detail::Whole, now);
-        assert_eq!((whole.state.as_str(), whole.versions.len(), whole.coverage.len()), ("active", 1, 2));
-        let told = &whole.versions[0];
-        assert!(told.active && told.state == "active" && told.areas == 2 && told.coverage.len() == 2);
-        assert_eq!((told.age_days, told.report.as_ref().map(|report| report.added)), (Some(30), Some(10)));
-        let brief = registry_at(&known.catalog, found, Detail::Brief, now);
+        let now = CheckTime { today: date(2026, 11, 21), ms: 10 };
+        let full = registry_to_proto_at(&snapshot.catalog, registry, Detail::Full, now);
+        assert_eq!((full.state.as_str(), full.versions.len(), full.coverage.len()), ("active", 1, 2));
+        let message = &full.versions[0];
+        assert!(message.active && message.state == "active" && message.areas == 2 && message.coverage.len() == 2);
+        assert_eq!((message.age_days, message.report.as_ref().map(|report| report.added)), (Some(30), Some(10)));
+        let brief = registry_to_proto_at(&snapshot.catalog, registry, Detail::Brief, now);
         assert!(brief.versions[0].coverage.is_empty() && brief.coverage.len() == 2);
-        let empty = known.catalog.registry_named("internal").expect("there");
-        assert_eq!(registry_at(&known.catalog, empty, Detail::Whole, now).stale_in_days, None);
+        let empty = snapshot.catalog.registry_named("internal").expect("registry exists");
+        assert_eq!(registry_to_proto_at(&snapshot.catalog, empty, Detail::Full, now).stale_in_days, None);
     }
 }

@@ -43,17 +43,17 @@ impl Service for ListsApi {
 
     fn tasks(&self, context: &Context) -> Vec<Task> {
         let mut tasks: Vec<Task> = vec![
-            Box::pin(self.imports.clone().keep_pruning(context.stop.clone())),
-            Box::pin(sync::tell_ages(context.cluster.clone(), context.stop.clone())),
+            Box::pin(self.imports.clone().run_pruner(context.stop.clone())),
+            Box::pin(sync::monitor_ages(context.cluster.clone(), context.stop.clone())),
         ];
         if !context.settings.is_drill {
-            tasks.push(Box::pin(self.syncs.clone().follow_schedules()));
+            tasks.push(Box::pin(self.syncs.clone().run_scheduler()));
         }
         tasks
     }
 }
 
-/// A failed import or activation, with its bad lines or failed safety checks.
+/// Converts an import or activation error to an API error that includes its invalid lines or failed safety checks.
 fn import_error(failure: import::Error) -> dnc_api::Error {
     let mut error = dnc_api::Error::new(&failure);
     error.0.import = failure.details();

@@ -1,4 +1,4 @@
-//! Registries and their versions.
+//! RPC handlers for registries, imports and list versions.
 
 use dnc_api::grpc::{Requests, Responses, with_progress};
 use dnc_api::{Call, Result};
@@ -7,25 +7,25 @@ use dnc_diagnostic::reason;
 use dnc_proto::v1;
 
 use crate::api::messages::{self, Detail};
-use crate::registries::Found;
+use crate::registries::RegistryRef;
 use crate::{ListsApi, import};
 
 impl ListsApi {
     pub(crate) async fn create_registry(&self, _: &Call, request: v1::CreateRegistryRequest) -> Result<v1::Registry> {
-        Ok(message(&self.registries.create(request).await?))
+        Ok(to_proto(&self.registries.create(request).await?))
     }
 
     pub(crate) async fn get_registry(&self, _: &Call, request: v1::GetRegistryRequest) -> Result<v1::Registry> {
-        Ok(message(&self.registries.get(&request.registry).await?))
+        Ok(to_proto(&self.registries.get(&request.registry).await?))
     }
 
     pub(crate) async fn update_registry(&self, _: &Call, request: v1::UpdateRegistryRequest) -> Result<v1::Registry> {
-        Ok(message(&self.registries.update(request).await?))
+        Ok(to_proto(&self.registries.update(request).await?))
     }
 
     pub(crate) async fn retire_registry(&self, _: &Call, request: v1::RetireRegistryRequest) -> Result<v1::Registry> {
-        let before = message(&self.registries.get(&request.registry).await?);
-        let mut retired = message(&self.registries.retire(&request.registry).await?);
+        let before = to_proto(&self.registries.get(&request.registry).await?);
+        let mut retired = to_proto(&self.registries.retire(&request.registry).await?);
         if before.state != retired.state && before.numbers > 0 {
             let note = reason!("numbers_unlisted", registry = before.name, count = before.numbers)
                 .message(format!("numbers no longer listed by {}: {}", before.name, before.numbers));
@@ -40,7 +40,7 @@ impl ListsApi {
         _: &Call,
         _: v1::ListRegistriesRequest,
     ) -> Result<v1::ListRegistriesResponse> {
-        Ok(messages::registries(&self.registries.list().catalog))
+        Ok(messages::registries_to_proto(&self.registries.list().catalog))
     }
 
     pub(crate) async fn import(
@@ -48,7 +48,7 @@ impl ListsApi {
         _: &Call,
         parts: Requests<v1::ImportRequest>,
     ) -> Result<Responses<v1::ImportEvent>> {
-        let (slot, imports) = (self.imports.slot()?, self.imports.clone());
+        let (slot, imports) = (self.imports.try_acquire_slot()?, self.imports.clone());
         Ok(with_progress(async move |events| {
             let result = imports.run(slot, parts, import::Progress::new(events)).await.map_err(super::import_error)?;
             Ok(v1::ImportEvent { event: Some(v1::import_event::Event::Result(result)) })
@@ -60,9 +60,9 @@ impl ListsApi {
         call: &Call,
         request: v1::ListVersionsRequest,
     ) -> Result<v1::ListVersionsResponse> {
-        let known = call.cluster.known();
-        let registry = known.catalog.registry_named(&request.registry).ok_or(import::Error::UnknownRegistry)?;
-        Ok(messages::versions(registry, known.catalog.revision))
+        let snapshot = call.cluster.snapshot();
+        let registry = snapshot.catalog.registry_named(&request.registry).ok_or(import::Error::UnknownRegistry)?;
+        Ok(messages::versions_to_proto(registry, snapshot.catalog.revision))
     }
 
     pub(crate) async fn activate_version(
@@ -71,9 +71,9 @@ impl ListsApi {
         request: v1::ActivateVersionRequest,
     ) -> Result<v1::ActivateVersionResponse> {
         let version = VersionId(request.version);
-        let done =
+        let activation =
             self.imports.activate(&request.registry, version, request.force).await.map_err(super::import_error)?;
-        Ok(messages::activated(&call.cluster.known().catalog, done))
+        Ok(messages::activation_to_proto(&call.cluster.snapshot().catalog, activation))
     }
 
     pub(crate) async fn rollback_registry(
@@ -82,11 +82,11 @@ impl ListsApi {
         request: v1::RollbackRegistryRequest,
     ) -> Result<v1::ActivateVersionResponse> {
         let from = (request.from > 0).then_some(VersionId(request.from));
-        let done = self.imports.roll_back(&request.registry, from).await.map_err(super::import_error)?;
-        Ok(messages::activated(&call.cluster.known().catalog, done))
+        let activation = self.imports.roll_back(&request.registry, from).await.map_err(super::import_error)?;
+        Ok(messages::activation_to_proto(&call.cluster.snapshot().catalog, activation))
     }
 }
 
-fn message(found: &Found) -> v1::Registry {
-    messages::registry(&found.known.catalog, found.registry(), Detail::Whole)
+fn to_proto(registry: &RegistryRef) -> v1::Registry {
+    messages::registry_to_proto(&registry.snapshot.catalog, registry.registry(), Detail::Full)
 }

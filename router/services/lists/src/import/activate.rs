@@ -1,12 +1,12 @@
-//! Versions made active by request: one that a guard held back, or one of before.
+//! Manual activation of a list version: one that a safety check held for review, or an older one (a rollback).
 //!
-//! The version is summoned, so that the nodes make it resident; when all live voters have it, one entry of the
-//! catalog makes it active, and a barrier tells every shard. Until that entry nothing changes for anybody.
+//! The nodes first preload the version into memory. Once all live voters have it, one catalog change activates it and a
+//! barrier entry notifies every shard. Checks are unaffected until that change.
 
 use std::time::Duration;
 
 use dnc_clock::now_ms;
-use dnc_core::catalog::{Change, Decision, Refusal};
+use dnc_core::catalog::{CatalogRejection, Change, Decision};
 use dnc_core::ids::VersionId;
 use dnc_core::registry::{Content, Objection, Outcome, Registry, SyncRecord, Trigger, VersionState};
 use dnc_diagnostic::{Diagnostic, reason};
@@ -15,38 +15,40 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 use uuid::Uuid;
 
-use super::error::{Error, listed};
-use super::ready::{self, Expected};
-use super::record::{self, Job};
-use super::version::{PROPOSE, let_go, tell};
-use super::{Imports, REGISTRY_WAIT};
+use super::error::{Error, format_objections};
+use super::history::{self, Job};
+use super::ready::{self, ExpectedContent};
+use super::version::{PROPOSE_TIMEOUT, cancel_preload, propagate};
+use super::{Imports, REGISTRY_WAIT_TIMEOUT};
 
-/// How often an activation is proposed whose answer does not come.
-const ACTIVATE_ATTEMPTS: usize = 3;
-/// What the history says of it.
-const BY_REQUEST: &str = "activated manually";
+/// How many times an activation is proposed if the meta group does not respond.
+const MAX_ACTIVATE_ATTEMPTS: usize = 3;
+/// The message recorded in the registry's history.
+const MANUAL_ACTIVATION_MESSAGE: &str = "activated manually";
 
-/// A version was made active.
+/// The result of an activation or rollback.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Activated {
+pub struct Activation {
     /// The registry's name.
     pub registry: String,
-    /// The version that answers checks now.
+    /// The version that is now active.
     pub version: VersionId,
-    /// The one that did so before.
-    pub before: Option<VersionId>,
-    /// Numbers in it.
+    /// The previously active version.
+    pub previous: Option<VersionId>,
+    /// How many numbers the active version lists.
     pub numbers: u64,
-    /// The catalog revision from which on it does.
+    /// The catalog revision from which the version is active.
     pub revision: u64,
-    /// What the change of version unlisted.
+    /// Notes about numbers that are no longer listed.
     pub notes: Vec<Diagnostic>,
 }
 
-/// Notes about the numbers that the active version lists and another one does not.
-fn unlisted(registry: &Registry, target: VersionId, content: &Content) -> Vec<Diagnostic> {
-    let Some((active, current)) =
-        registry.active_version().filter(|_| registry.active != Some(target)).map(|(_, it)| (registry.active, it))
+/// Returns notes about the numbers that the active version lists and `target` does not.
+fn unlisted_notes(registry: &Registry, target: VersionId, content: &Content) -> Vec<Diagnostic> {
+    let Some((active, current)) = registry
+        .active_version()
+        .filter(|_| registry.active != Some(target))
+        .map(|(_, current)| (registry.active, current))
     else {
         return Vec::new();
     };
@@ -76,121 +78,122 @@ fn unlisted(registry: &Registry, target: VersionId, content: &Content) -> Vec<Di
 // === impl Imports ===
 
 impl Imports {
-    /// Makes a complete version the one that answers checks. Repeating it changes nothing.
-    pub async fn activate(&self, name: &str, version: VersionId, force: bool) -> Result<Activated, Error> {
-        let registry = self.with_version(name, version).await?;
-        let known = registry.versions.get(&version).ok_or(Error::Refused(Refusal::UnknownVersion))?;
-        let content = match &known.state {
-            VersionState::Discarded => return Err(Error::Refused(Refusal::IsDiscarded)),
-            VersionState::Staging => return Err(Error::Refused(Refusal::NotSealed)),
+    /// Activates a sealed version. Idempotent.
+    pub async fn activate(&self, name: &str, version: VersionId, force: bool) -> Result<Activation, Error> {
+        let registry = self.wait_for_version(name, version).await?;
+        let target = registry.versions.get(&version).ok_or(Error::Rejected(CatalogRejection::UnknownVersion))?;
+        let content = match &target.state {
+            VersionState::Discarded => return Err(Error::Rejected(CatalogRejection::IsDiscarded)),
+            VersionState::Staging => return Err(Error::Rejected(CatalogRejection::NotSealed)),
             VersionState::Sealed(content) => content,
         };
-        let was_never_active = known.activated_ms == 0;
-        let mut said = BY_REQUEST.to_owned();
+        let was_never_active = target.activated_ms == 0;
+        let mut message = MANUAL_ACTIVATION_MESSAGE.to_owned();
         if registry.active != Some(version) && was_never_active {
-            // It is what was active then and a load; what became active since is not in it.
-            if known.parent() != registry.active {
+            // The version is its parent plus one import, so it lacks anything that was activated since.
+            if target.parent() != registry.active {
                 return Err(Error::Outdated(version));
             }
-            // What spoke against it when it was loaded does so still: what it was made from is active.
-            let objections = content.report.objections.clone().unwrap_or_else(|| vec![Objection::Unjudged]);
+            // The parent is still active, so the safety checks that failed at import time still apply.
+            let objections = content.report.objections.clone().unwrap_or_else(|| vec![Objection::Unchecked]);
             if !force && !objections.is_empty() {
                 return Err(Error::Held { registry: registry.name, version, objections });
             }
             if !objections.is_empty() {
-                said = format!("{said}, forced: {}", listed(&objections));
+                message = format!("{message}, forced: {}", format_objections(&objections));
             }
         }
-        self.change_over(&registry, version, content, &said).await
+        self.switch_to(&registry, version, content, &message).await
     }
 
-    /// Makes the version active again from which the active one was made. With `from`, only if that one is
-    /// active; if it was left for its parent already, nothing changes.
-    pub async fn roll_back(&self, name: &str, from: Option<VersionId>) -> Result<Activated, Error> {
-        let registry = self.registry(name).await?;
-        let active = registry.active.ok_or(Error::NoWayBack("the registry has no active version"))?;
+    /// Reactivates the parent of the active version. If `from` is set, it must be the active version, except that the
+    /// request is a no-op if the parent of `from` is already active.
+    pub async fn roll_back(&self, name: &str, from: Option<VersionId>) -> Result<Activation, Error> {
+        let registry = self.versioned_registry(name).await?;
+        let active = registry.active.ok_or(Error::NoRollbackTarget("the registry has no active version"))?;
         let parent = |id| registry.versions.get(&id).and_then(|version| version.parent());
         let target = match from {
             Some(from) if from != active && parent(from) == Some(active) => active,
             Some(from) if from != active => {
-                return Err(Error::NoWayBack("the version to roll back from is not the active version"));
+                return Err(Error::NoRollbackTarget("the version to roll back from is not the active version"));
             }
-            _ => parent(active).ok_or(Error::NoWayBack("the active version has no previous version"))?,
+            _ => parent(active).ok_or(Error::NoRollbackTarget("the active version has no previous version"))?,
         };
         let content = registry.versions.get(&target).and_then(|version| version.content());
-        let content = content.ok_or(Error::NoWayBack("the previous version is no longer kept"))?;
-        self.change_over(&registry, target, content, BY_REQUEST).await
+        let content = content.ok_or(Error::NoRollbackTarget("the previous version is no longer kept"))?;
+        self.switch_to(&registry, target, content, MANUAL_ACTIVATION_MESSAGE).await
     }
 
-    async fn change_over(
+    async fn switch_to(
         &self,
         registry: &Registry,
         version: VersionId,
         content: &Content,
-        said: &str,
-    ) -> Result<Activated, Error> {
-        let job = Job { load: Uuid::now_v7().as_u128(), trigger: Trigger::Request, started_ms: now_ms() };
-        let activated = |revision| Activated {
+        message: &str,
+    ) -> Result<Activation, Error> {
+        let job = Job { id: Uuid::now_v7().as_u128(), trigger: Trigger::Request, started_ms: now_ms() };
+        let activation = |revision| Activation {
             registry: registry.name.clone(),
             version,
-            before: registry.active,
+            previous: registry.active,
             numbers: content.numbers,
             revision,
-            notes: unlisted(registry, version, content),
+            notes: unlisted_notes(registry, version, content),
         };
         if registry.active == Some(version) {
-            // Whoever asked before may not have been told that everybody knows.
-            let revision = tell(&self.cluster, version, self.cluster.known().catalog.view_revision).await?;
-            return Ok(activated(revision));
+            // An earlier attempt may have failed before all shards confirmed the activation.
+            let revision = propagate(&self.cluster, version, self.cluster.snapshot().catalog.view_revision).await?;
+            return Ok(activation(revision));
         }
-        if let Err(why) = self.make_ready(registry, version, content).await {
-            let_go(&self.cluster, registry.id, version).await;
-            return Err(why);
+        if let Err(error) = self.preload(registry, version, content).await {
+            cancel_preload(&self.cluster, registry.id, version).await;
+            return Err(error);
         }
         let revision = self.propose_activation(registry, version).await?;
-        let told = tell(&self.cluster, version, revision).await;
+        let propagated = propagate(&self.cluster, version, revision).await;
         info!(registry = registry.name, %version, "version activated manually");
-        let record = SyncRecord { version: Some(version), ..job.ended(Outcome::Done, said) };
-        record::keep(&self.cluster, registry.id, record).await;
-        self.pruning.notify_one();
-        told.map(activated)
+        let record = SyncRecord { version: Some(version), ..job.into_record(Outcome::Done, message) };
+        history::append(&self.cluster, registry.id, record).await;
+        self.prune_signal.notify_one();
+        propagated.map(activation)
     }
 
-    /// Has the nodes make a version resident, and waits for them.
-    async fn make_ready(&self, registry: &Registry, version: VersionId, content: &Content) -> Result<(), Error> {
-        let change = Change::Summon { registry: registry.id, version: Some(version) };
-        match self.cluster.propose(&change, PROPOSE).await {
+    /// Has the nodes load a version into memory, and waits until they are ready.
+    async fn preload(&self, registry: &Registry, version: VersionId, content: &Content) -> Result<(), Error> {
+        let change = Change::Preload { registry: registry.id, version: Some(version) };
+        match self.cluster.propose(&change, PROPOSE_TIMEOUT).await {
             Ok(Decision::Done { .. }) => {}
-            Ok(Decision::Refused(why)) => return Err(Error::Refused(why)),
+            Ok(Decision::Refused(error)) => return Err(Error::Rejected(error)),
             Ok(_) => return Err(Error::Unexpected),
-            Err(_) => return Err(Error::NoDecision),
+            Err(_) => return Err(Error::MetaUnavailable),
         }
         let deadline = Instant::now() + Duration::from_secs(self.options.import.verify_s);
-        ready::wait(&self.cluster, (registry.id, version), Expected::of(content), deadline).await
+        ready::wait(&self.cluster, (registry.id, version), ExpectedContent::from_content(content), deadline).await
     }
 
-    /// To propose it again is safe, and settles what became of a proposal that was not answered.
+    /// Proposes the activation and returns its revision. Retrying is safe, and resolves a proposal whose response was
+    /// lost.
     async fn propose_activation(&self, registry: &Registry, version: VersionId) -> Result<u64, Error> {
         let change = Change::Activate { registry: registry.id, version, from: registry.active, now_ms: now_ms() };
-        for _ in 0..ACTIVATE_ATTEMPTS {
-            match self.cluster.propose(&change, PROPOSE).await {
+        for _ in 0..MAX_ACTIVATE_ATTEMPTS {
+            match self.cluster.propose(&change, PROPOSE_TIMEOUT).await {
                 Ok(Decision::Done { revision }) => return Ok(revision),
-                Ok(Decision::Refused(why)) => return Err(Error::Refused(why)),
+                Ok(Decision::Refused(error)) => return Err(Error::Rejected(error)),
                 Ok(_) => return Err(Error::Unexpected),
-                Err(ProposeError::Rejected(_)) => return Err(Error::NoDecision),
+                Err(ProposeError::Rejected(_)) => return Err(Error::MetaUnavailable),
                 Err(error) => warn!(%version, %error, "failed to activate version"),
             }
         }
         Err(Error::ActivationUnknown(version))
     }
 
-    /// A registry, once this router knows that this version of it is complete, as far as it hears of it soon.
-    async fn with_version(&self, name: &str, version: VersionId) -> Result<Registry, Error> {
-        let complete = |registry: &Registry| {
+    /// Finds a registry, first waiting briefly until this router's catalog shows that `version` has finished staging.
+    async fn wait_for_version(&self, name: &str, version: VersionId) -> Result<Registry, Error> {
+        let is_complete = |registry: &Registry| {
             registry.versions.get(&version).is_some_and(|version| version.state != VersionState::Staging)
         };
-        // If it does not hear of it, what it knows says why not.
-        let _ = self.cluster.wait_for(REGISTRY_WAIT, |c| c.registry_named(name).is_some_and(complete)).await;
-        self.registry(name).await
+        // On a timeout, the current catalog determines which error the client gets.
+        let _ = self.cluster.wait_for(REGISTRY_WAIT_TIMEOUT, |c| c.registry_named(name).is_some_and(is_complete)).await;
+        self.versioned_registry(name).await
     }
 }

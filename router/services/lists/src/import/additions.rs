@@ -1,6 +1,8 @@
-//! Numbers that were added to a litigation list by hand. They stay listed across the vendor's loads until they are removed by hand.
+//! Additions: numbers that were added to a litigation list manually. They stay listed across imports of the vendor's
+//! list until they are removed manually.
 //!
-//! Each version records them, and whether the vendor's list has them too: removing an addition must not unlist such a number.
+//! Each version records its additions, and whether the vendor also lists each one. Removing an addition must not unlist
+//! a number that the vendor lists.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,7 +11,7 @@ use dnc_cluster::SharedCluster;
 use dnc_core::block::{Block, BlockBuilder, BlockId};
 use dnc_core::ids::{RegistryId, ShardId, VersionId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::query::{ShardAnswer, ShardQuery};
+use dnc_core::query::{QueryResponse, ShardQuery};
 use dnc_core::registry::Additions;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_files::{BlockChange, Settled};
@@ -18,10 +20,9 @@ use tokio::time::Instant;
 use super::error::Error;
 use super::scope::Scope;
 
-/// The most additions of one registry. They are stored in the catalog.
-pub const MAX: usize = 20_000;
-/// The time for one query to a shard.
-const QUERY: Duration = Duration::from_secs(30);
+/// The limit per registry, because additions are stored in the catalog.
+pub const MAX_ADDITIONS: usize = 20_000;
+const QUERY_TIMEOUT: Duration = Duration::from_secs(30);
 
 type Blocks = [(BlockId, Block)];
 
@@ -37,7 +38,7 @@ pub async fn add(
     additions: &mut Additions,
     new: BTreeSet<PhoneNumber>,
 ) -> Result<(), Error> {
-    let shards = cluster.known().catalog.shard_map.shards();
+    let shards = cluster.snapshot().catalog.shard_map.shards();
     let mut by_shard: BTreeMap<u32, BTreeSet<PhoneNumber>> = BTreeMap::new();
     for number in new {
         by_shard.entry(number.block().shard(shards)).or_default().insert(number);
@@ -58,25 +59,25 @@ pub async fn add(
     Ok(())
 }
 
-/// One page of a version's blocks, and the block at which the next one starts.
+/// Reads one page of a version's blocks. Also returns the first block of the next page, if any.
 pub async fn read_page(
     cluster: &SharedCluster,
     shard: ShardId,
     query: ShardQuery,
 ) -> Result<(Vec<(BlockId, Block)>, Option<BlockId>), Error> {
-    match cluster.query(shard, &query, Instant::now() + QUERY).await {
-        Ok(ShardAnswer::Blocks { blocks, next }) => Ok((blocks, next)),
+    match cluster.query(shard, &query, Instant::now() + QUERY_TIMEOUT).await {
+        Ok(QueryResponse::Blocks { blocks, next }) => Ok((blocks, next)),
         Ok(_) => Err(Error::Unexpected),
         Err(_) => Err(Error::NotReady),
     }
 }
 
-/// Adds the additions to a vendor's full list.
+/// Merges the additions into a vendor's full list.
 pub fn keep_in_list(additions: &mut Additions, scope: &Scope, blocks: &mut Vec<(BlockId, Block)>) {
     let mut missing = Vec::new();
-    for (number, is_vendors) in additions.iter_mut().filter(|(number, _)| scope.covers(number.area())) {
-        *is_vendors = contains(blocks, *number);
-        missing.extend((!*is_vendors).then_some(*number));
+    for (number, in_vendor_list) in additions.iter_mut().filter(|(number, _)| scope.covers(number.area())) {
+        *in_vendor_list = contains(blocks, *number);
+        missing.extend((!*in_vendor_list).then_some(*number));
     }
     if missing.is_empty() {
         return;
@@ -89,14 +90,14 @@ pub fn keep_in_list(additions: &mut Additions, scope: &Scope, blocks: &mut Vec<(
     blocks.extend(merged);
 }
 
-/// Takes the additions out of a vendor's deletions.
+/// Removes the additions from the deletions in a vendor's change list.
 pub fn keep_in_changes(additions: &mut Additions, changes: &mut Settled) {
-    for (number, is_vendors) in additions {
-        let Ok(at) = changes.blocks.binary_search_by_key(&number.block(), |change| change.block) else { continue };
-        let change = &mut changes.blocks[at];
-        *is_vendors |= change.adds.contains(number.line());
+    for (number, in_vendor_list) in additions {
+        let Ok(index) = changes.blocks.binary_search_by_key(&number.block(), |change| change.block) else { continue };
+        let change = &mut changes.blocks[index];
+        *in_vendor_list |= change.adds.contains(number.line());
         if change.drops.contains(number.line()) {
-            *is_vendors = false;
+            *in_vendor_list = false;
             change.drops = change.drops.edited(&Block::default(), &to_blocks([*number])[0].1);
             changes.drops -= 1;
         }
@@ -104,7 +105,7 @@ pub fn keep_in_changes(additions: &mut Additions, changes: &mut Settled) {
     changes.blocks.retain(|change| !change.adds.is_empty() || !change.drops.is_empty());
 }
 
-/// Ends additions. Returns the deletions, and a note about the numbers that are not deleted.
+/// Removes additions. Returns the resulting deletions, and a note about the numbers that are not deleted.
 pub fn remove(additions: &mut Additions, blocks: &Blocks) -> (Settled, Option<Diagnostic>) {
     let (deleted, others): (Vec<_>, Vec<_>) =
         numbers(blocks).partition(|number| additions.remove(number) == Some(false));
@@ -120,7 +121,9 @@ pub fn remove(additions: &mut Additions, blocks: &Blocks) -> (Settled, Option<Di
 }
 
 fn contains(blocks: &Blocks, number: PhoneNumber) -> bool {
-    blocks.binary_search_by_key(&number.block(), |(id, _)| *id).is_ok_and(|at| blocks[at].1.contains(number.line()))
+    blocks
+        .binary_search_by_key(&number.block(), |(id, _)| *id)
+        .is_ok_and(|index| blocks[index].1.contains(number.line()))
 }
 
 fn to_blocks(numbers: impl IntoIterator<Item = PhoneNumber>) -> Vec<(BlockId, Block)> {

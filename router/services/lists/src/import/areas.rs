@@ -1,47 +1,48 @@
-//! How many numbers each area has: before a load, after it, and whether that is what a guard lets pass. Pure.
+//! Counts the numbers in each area (area code or country) before and after an import, and applies the guard: the
+//! registry's limits on how much a list may shrink or grow. No I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_core::area::Area;
 use dnc_core::block::{Block, BlockId};
-use dnc_core::command::Changed;
+use dnc_core::command::DiffCounts;
 use dnc_core::registry::{Content, Guard, Objection};
 use dnc_files::Settled;
 use dnc_proto::v1;
 
 use super::scope::Scope;
-use super::stage::Sum;
+use super::stage::StagedDiff;
 
-/// Numbers by area. An area without numbers need not be in it.
-pub type Counts = BTreeMap<Area, u64>;
+/// The count of listed numbers per area. Empty areas may be absent.
+pub type AreaCounts = BTreeMap<Area, u64>;
 
-/// One area, or the whole of a registry, before and after a load.
+/// How an import changes the size of one area or of the whole registry.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Change {
-    /// Which; none means the whole.
+pub struct AreaChange {
+    /// The area, or `None` for the whole registry.
     pub area: Option<Area>,
-    /// Numbers in the version before.
+    /// The count in the parent version.
     pub before: u64,
-    /// Numbers in the version loaded.
+    /// The count in the new version.
     pub after: u64,
-    /// Numbers that go; at least so many, where that was not counted.
+    /// How many numbers are removed. A lower bound if the shards did not count them.
     pub dropped: u64,
-    /// What the guard says to it.
-    pub stop: Option<Stop>,
+    /// The guard limit that the change exceeds, if any.
+    pub violation: Option<GuardViolation>,
 }
 
-/// Why a guard stops a load.
+/// Why the guard holds an import for review.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stop {
-    /// Too many numbers go.
-    Drops,
-    /// Too many come.
-    Grows,
+pub enum GuardViolation {
+    /// Too many numbers are removed.
+    Shrinkage,
+    /// Too many numbers are added.
+    Growth,
 }
 
-/// How many numbers these blocks hold.
-pub fn of(blocks: &[(BlockId, Block)]) -> Counts {
-    let mut counts = Counts::new();
+/// Counts the numbers in `blocks` per area.
+pub fn count_by_area(blocks: &[(BlockId, Block)]) -> AreaCounts {
+    let mut counts = AreaCounts::new();
     for (id, block) in blocks {
         if let Some(area) = id.area() {
             *counts.entry(area).or_default() += block.len() as u64;
@@ -50,10 +51,10 @@ pub fn of(blocks: &[(BlockId, Block)]) -> Counts {
     counts
 }
 
-/// The counts of a version in which `loaded` replaces what `scope` speaks for, and the rest stays as it was.
-pub fn replaced(before: &Counts, scope: &Scope, loaded: Counts) -> Counts {
+/// Returns the counts after `loaded` replaces the areas in `scope`. Other areas keep their counts.
+pub fn after_replacement(before: &AreaCounts, scope: &Scope, loaded: AreaCounts) -> AreaCounts {
     let mut counts = match scope {
-        Scope::Everywhere(_) => Counts::new(),
+        Scope::Everywhere(_) => AreaCounts::new(),
         Scope::Areas(areas) => {
             before.iter().filter(|(area, _)| !areas.contains_key(area)).map(|(area, count)| (*area, *count)).collect()
         }
@@ -62,8 +63,8 @@ pub fn replaced(before: &Counts, scope: &Scope, loaded: Counts) -> Counts {
     counts
 }
 
-/// The counts of a version that was changed like this. `None` if more went than there was.
-pub fn amended(before: &Counts, changed: &BTreeMap<Area, Changed>) -> Option<Counts> {
+/// Returns the counts after applying the per-area differences in `changed`, or `None` if a count would become negative.
+pub fn after_edits(before: &AreaCounts, changed: &BTreeMap<Area, DiffCounts>) -> Option<AreaCounts> {
     let mut counts = before.clone();
     for (area, changed) in changed {
         let count = counts.entry(*area).or_default();
@@ -72,8 +73,8 @@ pub fn amended(before: &Counts, changed: &BTreeMap<Area, Changed>) -> Option<Cou
     Some(counts)
 }
 
-/// The most that changes could do: every addition is new, every deletion deletes.
-pub fn foreseen(before: &Counts, changes: &Settled) -> Counts {
+/// Estimates the counts after `changes`, assuming that every addition and deletion takes effect.
+pub fn estimate_after_edits(before: &AreaCounts, changes: &Settled) -> AreaCounts {
     let mut counts = before.clone();
     for change in &changes.blocks {
         if let Some(area) = change.block.area() {
@@ -84,108 +85,108 @@ pub fn foreseen(before: &Counts, changes: &Settled) -> Counts {
     counts
 }
 
-/// The areas that a load speaks for.
-fn loaded(scope: &Scope, before: Option<&Content>, after: &Counts) -> BTreeSet<Area> {
+/// Returns the areas that an import covers.
+fn covered_areas(scope: &Scope, before: Option<&Content>, after: &AreaCounts) -> BTreeSet<Area> {
     match scope {
         Scope::Areas(areas) => areas.keys().copied().collect(),
-        Scope::Everywhere(_) => all(before, after),
+        Scope::Everywhere(_) => populated_areas(before, after),
     }
 }
 
-/// All areas that have numbers before or after.
-fn all(before: Option<&Content>, after: &Counts) -> BTreeSet<Area> {
+/// Returns the areas that have numbers before or after the import.
+fn populated_areas(before: Option<&Content>, after: &AreaCounts) -> BTreeSet<Area> {
     before.into_iter().flat_map(|content| content.by_area.keys()).chain(after.keys()).copied().collect()
 }
 
-/// What becomes of each area that a load speaks for, and of the whole, and what the guard says to it. `staged` is what the
-/// shards counted, if they did.
+/// Applies the guard to each area that an import covers and, last, to the whole registry. `staged` has the shards'
+/// counts, if the version was staged.
 ///
-/// The guard looks at numbers that go, and not at sizes alone: as many others may have come. It looks at each list that was
-/// there before, however short it is, at each area of some size, and at the whole. An area that is covered for the first time
-/// only adds to what is listed: the guard has nothing to compare it with, and the whole is compared without it.
-pub fn changes(
+/// The guard counts removals as well as sizes, because additions can mask removals. It checks each existing list
+/// however short, each area above a minimum size, and the total. A newly covered area only adds numbers and has no
+/// baseline, so it does not count as growth.
+pub fn apply_guard(
     guard: &Guard,
     scope: &Scope,
     before: Option<&Content>,
-    after: &Counts,
-    staged: Option<&Sum>,
-) -> Vec<Change> {
-    let none = Counts::new();
-    let counts = before.map_or(&none, |content| &content.by_area);
-    let covered = |area: &Area| before.is_some_and(|content| content.coverage.source(*area).is_some());
-    let count = |counts: &Counts, area: &Area| counts.get(area).copied().unwrap_or(0);
-    let mut changes: BTreeMap<Area, Change> = BTreeMap::new();
-    let mut new = 0;
-    for area in loaded(scope, before, after) {
+    after: &AreaCounts,
+    staged: Option<&StagedDiff>,
+) -> Vec<AreaChange> {
+    let empty = AreaCounts::new();
+    let counts = before.map_or(&empty, |content| &content.by_area);
+    let was_covered = |area: &Area| before.is_some_and(|content| content.coverage.source(*area).is_some());
+    let count = |counts: &AreaCounts, area: &Area| counts.get(area).copied().unwrap_or(0);
+    let mut changes: BTreeMap<Area, AreaChange> = BTreeMap::new();
+    let mut newly_covered = 0;
+    for area in covered_areas(scope, before, after) {
         let (before, after) = (count(counts, &area), count(after, &area));
-        let counted = staged.and_then(|sum| sum.by_area.get(&area)).map_or(0, |changed| changed.dropped);
+        let counted = staged.and_then(|sum| sum.by_area.get(&area)).map_or(0, |diff| diff.dropped);
         let dropped = counted.max(before.saturating_sub(after));
-        if !covered(&area) {
-            new += after.saturating_sub(before);
+        if !was_covered(&area) {
+            newly_covered += after.saturating_sub(before);
         }
-        let stop = match before >= Guard::FLOOR && covered(&area) {
-            true if guard.stops_drop(before, dropped) => Some(Stop::Drops),
-            true if guard.stops_growth(before, after) => Some(Stop::Grows),
+        let violation = match before >= Guard::MIN_CHECKED_SIZE && was_covered(&area) {
+            true if guard.rejects_drop(before, dropped) => Some(GuardViolation::Shrinkage),
+            true if guard.rejects_growth(before, after) => Some(GuardViolation::Growth),
             _ => None,
         };
-        changes.insert(area, Change { area: Some(area), before, after, dropped, stop });
+        changes.insert(area, AreaChange { area: Some(area), before, after, dropped, violation });
     }
-    for list in scope.lists() {
-        let sum = |of: fn(&Change) -> u64| list.iter().filter_map(|area| changes.get(area)).map(of).sum();
-        if guard.stops_drop(sum(|change| change.before), sum(|change| change.dropped)) {
+    for list in scope.areas_by_list() {
+        let sum = |field: fn(&AreaChange) -> u64| list.iter().filter_map(|area| changes.get(area)).map(field).sum();
+        if guard.rejects_drop(sum(|change| change.before), sum(|change| change.dropped)) {
             for area in list {
                 changes.entry(area).and_modify(|change| {
-                    change.stop = change.stop.or((change.dropped > 0).then_some(Stop::Drops));
+                    change.violation = change.violation.or((change.dropped > 0).then_some(GuardViolation::Shrinkage));
                 });
             }
         }
     }
     let before: u64 = counts.values().sum();
     let after: u64 = after.values().sum();
-    let dropped = staged.map_or(0, |sum| sum.changed.dropped).max(changes.values().map(|change| change.dropped).sum());
-    let stop = match () {
-        () if guard.stops_drop(before, dropped) => Some(Stop::Drops),
-        () if guard.stops_growth(before, after.saturating_sub(new)) => Some(Stop::Grows),
+    let dropped = staged.map_or(0, |sum| sum.total.dropped).max(changes.values().map(|change| change.dropped).sum());
+    let violation = match () {
+        () if guard.rejects_drop(before, dropped) => Some(GuardViolation::Shrinkage),
+        () if guard.rejects_growth(before, after.saturating_sub(newly_covered)) => Some(GuardViolation::Growth),
         () => None,
     };
-    changes.into_values().chain([Change { area: None, before, after, dropped, stop }]).collect()
+    changes.into_values().chain([AreaChange { area: None, before, after, dropped, violation }]).collect()
 }
 
-// === impl Change ===
+// === impl AreaChange ===
 
-impl Change {
-    /// For a file that ends in the middle of a line: stops a loss of more than 2% and of more than 2 numbers.
-    pub fn stop_if_cut_off(&mut self) {
+impl AreaChange {
+    /// For a file that ends in the middle of a line: flags an area that loses more than 2% and more than 2 numbers.
+    pub fn flag_if_truncated(&mut self) {
         let lost = self.before.saturating_sub(self.after);
         if self.area.is_some() && lost > (self.before / 50).max(2) {
-            self.stop = Some(Stop::Drops);
+            self.violation = Some(GuardViolation::Shrinkage);
         }
     }
 
-    /// Stops an area that is among those that lose this many numbers from the end of their list.
-    pub fn stop_if_end_is_lost(&mut self, lost_ends: &Counts) {
-        if let Some(lost) = self.area.and_then(|area| lost_ends.get(&area)) {
-            (self.stop, self.dropped) = (Some(Stop::Drops), self.dropped.max(*lost));
+    /// Flags this area if it is in `lost_tails`, which counts the numbers missing from the end of each area's list.
+    pub fn flag_if_tail_lost(&mut self, lost_tails: &AreaCounts) {
+        if let Some(lost) = self.area.and_then(|area| lost_tails.get(&area)) {
+            (self.violation, self.dropped) = (Some(GuardViolation::Shrinkage), self.dropped.max(*lost));
         }
     }
 
-    /// As callers are shown it.
-    pub fn message(&self) -> v1::AreaChange {
+    /// Converts the change for an API response.
+    pub fn to_proto(&self) -> v1::AreaChange {
         v1::AreaChange {
             area: self.area.map_or_else(String::new, |area| area.to_string()),
             before: self.before,
             after: self.after,
             dropped: self.dropped,
-            stopped: self.stop.is_some(),
+            stopped: self.violation.is_some(),
         }
     }
 
-    /// What the guard says to it.
+    /// Returns the failed safety check, if the change violates the guard.
     pub fn objection(&self) -> Option<Objection> {
-        let Change { area, before, after, dropped, .. } = *self;
-        Some(match self.stop? {
-            Stop::Drops => Objection::Drops { area, before, after, dropped },
-            Stop::Grows => Objection::Grows { area, before, after },
+        let AreaChange { area, before, after, dropped, .. } = *self;
+        Some(match self.violation? {
+            GuardViolation::Shrinkage => Objection::Drops { area, before, after, dropped },
+            GuardViolation::Growth => Objection::Grows { area, before, after },
         })
     }
 }
@@ -198,14 +199,14 @@ mod tests {
     use crate::import::scope::tests::areas_scope;
 
     fn area(text: &str) -> Area {
-        text.parse().expect("an area")
+        text.parse().expect("valid area code")
     }
 
-    fn counts(counts: &[(&str, u64)]) -> Counts {
+    fn counts(counts: &[(&str, u64)]) -> AreaCounts {
         counts.iter().map(|(text, count)| (area(text), *count)).collect()
     }
 
-    fn content(by_area: Counts) -> Content {
+    fn content(by_area: AreaCounts) -> Content {
         let areas: Vec<String> = by_area.keys().map(Area::to_string).collect();
         let areas: Vec<&str> = areas.iter().map(String::as_str).collect();
         Content {
@@ -223,59 +224,59 @@ mod tests {
     fn areas_that_are_not_loaded_keep_their_counts() {
         let before = counts(&[("201", 5), ("818", 7)]);
         let scope = areas_scope(&["201", "202"]);
-        let after = replaced(&before, &scope, counts(&[("202", 9)]));
+        let after = after_replacement(&before, &scope, counts(&[("202", 9)]));
         assert_eq!(after, counts(&[("202", 9), ("818", 7)]));
     }
 
     #[test]
-    fn changes_move_the_counts_of_their_areas_and_never_below_nothing() {
+    fn edits_adjust_counts_and_detect_underflow() {
         let before = counts(&[("201", 5), ("818", 7)]);
-        let changed = |added, dropped| BTreeMap::from([(area("201"), Changed { added, dropped, unchanged: 0 })]);
-        assert_eq!(amended(&before, &changed(2, 3)), Some(counts(&[("201", 4), ("818", 7)])));
-        assert_eq!(amended(&before, &changed(0, 6)), None);
+        let diff = |added, dropped| BTreeMap::from([(area("201"), DiffCounts { added, dropped, unchanged: 0 })]);
+        assert_eq!(after_edits(&before, &diff(2, 3)), Some(counts(&[("201", 4), ("818", 7)])));
+        assert_eq!(after_edits(&before, &diff(0, 6)), None);
     }
 
-    /// What the guard stops of a load after which there are so many numbers, of which so many others are gone.
-    fn stops(before: &[(&str, u64)], after: &[(&str, u64)], gone: &[(&str, u64)]) -> Vec<Option<Area>> {
+    /// Returns the areas that the guard flags (`None` is the whole registry), given the counts and removals per area.
+    fn flagged_areas(before: &[(&str, u64)], after: &[(&str, u64)], removed: &[(&str, u64)]) -> Vec<Option<Area>> {
         let guard = Guard { shrink_percent: Some(20), growth_percent: Some(50) };
         let before = content(counts(before));
         let areas: Vec<&str> = after.iter().map(|(area, _)| *area).collect();
-        let mut sum = Sum::default();
-        for (text, dropped) in gone {
-            let changed = Changed { added: 0, dropped: *dropped, unchanged: 0 };
-            sum.changed += changed;
-            sum.by_area.insert(area(text), changed);
+        let mut sum = StagedDiff::default();
+        for (text, dropped) in removed {
+            let diff = DiffCounts { added: 0, dropped: *dropped, unchanged: 0 };
+            sum.total += diff;
+            sum.by_area.insert(area(text), diff);
         }
-        let changes = changes(&guard, &areas_scope(&areas), Some(&before), &counts(after), Some(&sum));
-        changes.iter().filter(|change| change.stop.is_some()).map(|change| change.area).collect()
+        let changes = apply_guard(&guard, &areas_scope(&areas), Some(&before), &counts(after), Some(&sum));
+        changes.iter().filter(|change| change.violation.is_some()).map(|change| change.area).collect()
     }
 
     #[test]
-    fn the_guard_looks_at_each_area_that_was_covered_and_at_the_whole_without_new_ones() {
+    fn guard_checks_each_area_and_total_excluding_new_areas() {
         let before = [("201", 1_000), ("818", 1_000), ("900", 50)];
-        assert_eq!(stops(&before, &[("201", 800), ("818", 1_000), ("900", 48)], &[]), []);
-        assert_eq!(stops(&before, &[("201", 799), ("818", 1_200), ("900", 50)], &[]), [Some(area("201"))]);
+        assert_eq!(flagged_areas(&before, &[("201", 800), ("818", 1_000), ("900", 48)], &[]), []);
+        assert_eq!(flagged_areas(&before, &[("201", 799), ("818", 1_200), ("900", 50)], &[]), [Some(area("201"))]);
         let all = [Some(area("201")), Some(area("818")), None];
-        assert_eq!(stops(&before, &[("201", 700), ("818", 700), ("900", 50)], &[]), all);
-        assert_eq!(stops(&before, &[("201", 1_600), ("818", 1_000), ("900", 90)], &[]), [Some(area("201"))]);
-        // A new area is no growth.
-        assert_eq!(stops(&before, &[("201", 1_000), ("818", 1_000), ("900", 50), ("202", 90_000)], &[]), []);
+        assert_eq!(flagged_areas(&before, &[("201", 700), ("818", 700), ("900", 50)], &[]), all);
+        assert_eq!(flagged_areas(&before, &[("201", 1_600), ("818", 1_000), ("900", 90)], &[]), [Some(area("201"))]);
+        // A newly covered area does not count as growth.
+        assert_eq!(flagged_areas(&before, &[("201", 1_000), ("818", 1_000), ("900", 50), ("202", 90_000)], &[]), []);
     }
 
     #[test]
-    fn as_many_numbers_as_before_and_all_others_gone_is_stopped_however_short_the_list_is() {
+    fn replacing_every_number_is_flagged_at_any_size() {
         for size in [3, 20, 99, 5_000] {
-            let (before, gone) = ([("201", size), ("818", 90_000)], [("201", size)]);
-            assert_eq!(stops(&before, &[("201", size)], &gone), [Some(area("201"))], "{size}");
+            let (before, removed) = ([("201", size), ("818", 90_000)], [("201", size)]);
+            assert_eq!(flagged_areas(&before, &[("201", size)], &removed), [Some(area("201"))], "{size}");
         }
-        assert_eq!(stops(&[("201", 5)], &[("201", 5)], &[("201", 2)]), []);
+        assert_eq!(flagged_areas(&[("201", 5)], &[("201", 5)], &[("201", 2)]), []);
     }
 
     #[test]
-    fn a_list_of_several_areas_is_looked_at_as_one() {
-        // One list speaks for three areas, each with a few numbers.
+    fn multi_area_list_is_checked_as_a_unit() {
+        // One list covers 3 small areas.
         let before = [("201", 5), ("202", 5), ("203", 90)];
-        assert_eq!(stops(&before, &before, &[("201", 5)]), []);
-        assert_eq!(stops(&before, &before, &[("201", 5), ("203", 30)]).len(), 3);
+        assert_eq!(flagged_areas(&before, &before, &[("201", 5)]), []);
+        assert_eq!(flagged_areas(&before, &before, &[("201", 5), ("203", 30)]).len(), 3);
     }
 }

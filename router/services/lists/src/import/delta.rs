@@ -1,57 +1,64 @@
-//! How a version is made of the one before: what the load speaks for is replaced, or it is edited. Pure.
+//! Derives a new list version from its parent, by replacing the covered areas or by editing them. No I/O.
 
 use dnc_core::block::{Block, BlockId};
 use dnc_core::registry::Coverage;
 use dnc_files::{BlockChange, Settled};
 
-use super::areas::{self, Counts};
-use super::read::{Entries, Lists};
+use super::areas::{self, AreaCounts};
+use super::read::{Entries, ParsedLists};
 use super::scope::Scope;
-use super::stage::Sum;
+use super::stage::StagedDiff;
 use super::timeline::Timeline;
 
-/// How a version is made of the one before.
+/// The difference between a new version and its parent.
 pub enum VersionDelta<'a> {
-    /// These blocks are all that there is of what the load speaks for.
+    /// These blocks are the complete content of the areas that the import covers.
     Replace(&'a [(BlockId, Block)]),
-    /// Numbers come and go.
+    /// Individual numbers are added and deleted.
     Edit(Settled),
 }
 
 // === impl VersionDelta ===
 
 impl<'a> VersionDelta<'a> {
-    /// What becomes of these lists on top of what covers `before`; with `add` no number goes.
-    pub fn of(lists: &'a Lists, timeline: &Timeline, add: bool, before: Option<&Coverage>) -> Self {
+    /// Computes the delta of `lists` against a parent with the coverage `before`. With `add`, a full list removes no
+    /// numbers.
+    pub fn new(lists: &'a ParsedLists, timeline: &Timeline, add: bool, before: Option<&Coverage>) -> Self {
         match &lists.entries {
             Entries::Changes(latest) => {
-                VersionDelta::Edit(latest.settle(|area, at| timeline.deletes(before, area, at)))
+                VersionDelta::Edit(latest.settle(|area, time| timeline.deletion_applies(before, area, time)))
             }
             Entries::Full(blocks) if add && before.is_some() => {
-                let added = |(block, adds): &(BlockId, Block)| BlockChange {
+                let to_addition = |(block, adds): &(BlockId, Block)| BlockChange {
                     block: *block,
                     adds: adds.clone(),
                     drops: Block::default(),
                 };
                 let adds = blocks.iter().map(|(_, block)| block.len() as u64).sum();
-                VersionDelta::Edit(Settled { blocks: blocks.iter().map(added).collect(), adds, ..Settled::default() })
+                VersionDelta::Edit(Settled {
+                    blocks: blocks.iter().map(to_addition).collect(),
+                    adds,
+                    ..Settled::default()
+                })
             }
             Entries::Full(blocks) => VersionDelta::Replace(blocks),
         }
     }
 
-    /// Numbers of the version by area. Before it is staged, of edits this is the most that they could do. `None` if more
-    /// numbers went than there were.
-    pub fn counts(&self, scope: &Scope, before: &Counts, staged: Option<&Sum>) -> Option<Counts> {
+    /// Returns the new version's counts per area, or `None` if a count would become negative. Without `staged`, assumes
+    /// that every edit takes effect.
+    pub fn counts(&self, scope: &Scope, before: &AreaCounts, staged: Option<&StagedDiff>) -> Option<AreaCounts> {
         match (self, staged) {
-            (VersionDelta::Replace(blocks), _) => Some(areas::replaced(before, scope, areas::of(blocks))),
-            (VersionDelta::Edit(_), Some(sum)) => areas::amended(before, &sum.by_area),
-            (VersionDelta::Edit(edits), None) => Some(areas::foreseen(before, edits)),
+            (VersionDelta::Replace(blocks), _) => {
+                Some(areas::after_replacement(before, scope, areas::count_by_area(blocks)))
+            }
+            (VersionDelta::Edit(_), Some(diff)) => areas::after_edits(before, &diff.by_area),
+            (VersionDelta::Edit(edits), None) => Some(areas::estimate_after_edits(before, edits)),
         }
     }
 
-    /// Deletions that came too late.
-    pub fn passed_over(&self) -> u64 {
+    /// Returns how many deletions were skipped because they are not newer than the parent's data.
+    pub fn skipped_deletions(&self) -> u64 {
         match self {
             VersionDelta::Replace(_) => 0,
             VersionDelta::Edit(edits) => edits.passed_over,

@@ -1,152 +1,152 @@
-//! Why an import failed. Every message says, or its kind implies, whether anything changed.
+//! Import errors. Each message states, or its kind implies, whether anything changed.
 
 use std::error::Error as _;
 use std::fmt::Write;
 
 use dnc_cluster::WriteError;
-use dnc_core::catalog::Refusal;
-use dnc_core::command::ShardRefusal;
-use dnc_core::failure::{Failure, Invalid, Kind};
+use dnc_core::catalog::CatalogRejection;
+use dnc_core::command::ShardRejection;
+use dnc_core::failure::{Failure, FailureKind, InvalidField};
 use dnc_core::ids::{ShardId, VersionId};
 use dnc_core::registry::{Objection, RegistryKind};
 use dnc_diagnostic::{Diagnose, Diagnostic, Reason, reason};
 use dnc_files::{AmbiguousChange, ListFileError};
 use dnc_proto::v1;
 
-use super::show;
+use super::messages;
 
-/// Objections that a message names; the others are in the details.
-const NAMED: usize = 5;
+/// How many objections (failed safety checks) a message lists. The error details have all of them.
+const MAX_LISTED_OBJECTIONS: usize = 5;
 
 /// Why an import failed. Nothing has changed, unless the message says otherwise.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A field of the header or of a file is wrong.
+    /// A field of the header or of a file is invalid.
     #[error(transparent)]
-    Invalid(#[from] Invalid),
-    /// The parts came in another order than they must.
+    Invalid(#[from] InvalidField),
+    /// The messages of the upload are missing or out of order.
     #[error("{0}")]
     Protocol(&'static str),
-    /// More than the limits allow.
+    /// The upload exceeds a size limit.
     #[error("{0}")]
     TooLarge(String),
-    /// A file cannot be read as a list.
-    #[error("{}; nothing was changed", chain(.0))]
+    /// A file cannot be parsed as a list.
+    #[error("{}; nothing was changed", format_chain(.0))]
     List(#[from] ListFileError),
-    /// Full lists and change lists in one load.
+    /// The import mixes full lists and change lists.
     #[error("{0}: full lists and change lists must be imported separately; nothing was changed")]
     MixedKinds(String),
-    /// Changes whose order is not known.
+    /// The order of conflicting changes cannot be determined.
     #[error("{0}; nothing was changed")]
     Ambiguous(#[from] AmbiguousChange),
-    /// The files and what they are said to cover do not fit together.
+    /// The files do not match their declared coverage.
     #[error("{0}; nothing was changed")]
     Coverage(Diagnostic),
-    /// What is loaded does not fit what is active.
+    /// The import is incompatible with the registry or its active version.
     #[error("{0}; nothing was changed")]
-    DoesNotFit(Diagnostic),
-    /// A version that waits until somebody says that it is right.
+    Incompatible(Diagnostic),
+    /// The version failed a safety check, and stays inactive unless an operator forces it.
     #[error(
         "version {version} of {registry} is held because it failed a safety check: {}; nothing was changed. {}; \
          or, if the list is correct, force its activation",
-        listed(.objections),
-        remedies(.objections)
+        format_objections(.objections),
+        format_remedies(.objections)
     )]
     Held {
         /// The registry's name.
         registry: String,
-        /// The version.
+        /// The held version.
         version: VersionId,
-        /// What speaks against it.
+        /// The safety checks that failed.
         objections: Vec<Objection>,
     },
-    /// A version that was never active, and was made from one that is not active any more.
+    /// The version was never active, and its parent is no longer active.
     #[error("version {0} is based on a version that is no longer active; import the list again")]
     Outdated(VersionId),
-    /// There is nothing to go back to.
+    /// There is no version to roll back to.
     #[error("{0}; nothing was changed")]
-    NoWayBack(&'static str),
+    NoRollbackTarget(&'static str),
     /// No such registry.
     #[error("there is no registry of this name")]
     UnknownRegistry,
-    /// A registry whose entries change one by one.
+    /// The registry stores individual opt-outs instead of list versions.
     #[error("cannot import a list into a registry of type {0}; import the file as opt-outs instead")]
-    LiveRegistry(RegistryKind),
-    /// As many imports as may run are running.
+    OptOutRegistry(RegistryKind),
+    /// All import slots are in use.
     #[error("too many imports are running (limit: {max}); try again later")]
     TooMany {
-        /// How many may run.
+        /// The limit on concurrent imports.
         max: usize,
     },
-    /// This router does not know the cluster yet.
+    /// This router has no usable catalog yet.
     #[error("this router is not connected to the cluster yet; nothing was changed, try again shortly")]
     NotReady,
-    /// The caller's stream ended with an error.
+    /// The upload failed or was incomplete.
     #[error("the upload failed: {0}; nothing was changed")]
-    NotReceived(String),
-    /// The caller was silent for too long.
+    UploadFailed(String),
+    /// The client sent nothing for this many seconds.
     #[error("the upload timed out after {0} seconds without data; nothing was changed")]
-    Silent(u64),
-    /// The caller left.
+    IdleTimeout(u64),
+    /// The client disconnected.
     #[error("the client disconnected; nothing was changed")]
-    CallerLeft,
-    /// The router stops.
+    ClientDisconnected,
+    /// The router is shutting down.
     #[error("this router is shutting down; nothing was changed, try again")]
-    Stopping,
-    /// The time is up.
+    ShuttingDown,
+    /// The import exceeded its time limit.
     #[error("the import timed out; nothing was changed")]
-    TooSlow,
-    /// The files cannot be kept on this machine.
+    TimedOut,
+    /// The files cannot be written to the local spool directory.
     #[error("cannot write the upload to the router's spool directory: {0}; nothing was changed")]
     Spool(#[from] std::io::Error),
-    /// The meta group did not answer before anything was begun.
+    /// The meta group did not respond, and the active version is unchanged.
     #[error("the meta group did not respond; nothing was changed, try again")]
-    NoDecision,
-    /// The meta group refused.
+    MetaUnavailable,
+    /// The meta group rejected a catalog change.
     #[error("{0}; nothing was changed")]
-    Refused(Refusal),
-    /// A shard did not take its part.
-    #[error("{}; nothing was changed, try again", unstaged(.0))]
+    Rejected(CatalogRejection),
+    /// A write to a shard failed.
+    #[error("{}; nothing was changed, try again", format_write_error(.0))]
     Write(#[from] WriteError),
-    /// A shard refused its part.
-    #[error("shard {shard} rejected its part of the list: {why}; nothing was changed")]
-    ShardRefused {
+    /// A shard rejected a write.
+    #[error("shard {shard} rejected its part of the list: {cause}; nothing was changed")]
+    ShardRejected {
         /// The shard.
         shard: ShardId,
-        /// Why.
-        why: ShardRefusal,
+        /// The reason for the rejection.
+        cause: ShardRejection,
     },
     /// Replicas did not become ready.
     #[error("{0}; nothing was changed, try again")]
     NotVerified(String),
-    /// It is not known whether the version became active.
+    /// The activation may or may not have been committed.
     #[error(
         "version {0} may or may not be active, because the meta group did not respond; check with `dnc registry \
          list`, and try again if it is not"
     )]
     ActivationUnknown(VersionId),
-    /// The version is active, but it is not sure that every router and node knows.
+    /// The version is active, but some routers and nodes may not know it yet.
     #[error(
-        "version {version} is active as of revision {revision}, but not all shards were notified in time: {why}; \
+        "version {version} is active as of revision {revision}, but not all shards were notified in time: {cause}; \
          a router that is disconnected from the cluster may still use the previous version"
     )]
-    NotTold {
-        /// The version.
+    NotPropagated {
+        /// The active version.
         version: VersionId,
-        /// The revision.
+        /// The catalog revision of the activation.
         revision: u64,
-        /// What failed.
-        why: String,
+        /// The underlying failure.
+        cause: String,
     },
-    /// The shards hold another number of numbers than the lists make.
-    #[error("the shards contain {found} numbers, but {expected} were loaded; nothing was changed")]
-    WrongSum {
-        /// What the shards hold together.
-        found: u64,
-        /// What they should.
+    /// The count of numbers in the shards differs from the count computed from the files.
+    #[error("the shards contain {actual} numbers, but {expected} were loaded; nothing was changed")]
+    CountMismatch {
+        /// The total across all shards.
+        actual: u64,
+        /// The total computed from the files.
         expected: u64,
     },
-    /// A reply that cannot be.
+    /// An internal error, such as a response of the wrong type.
     #[error("unexpected response from the cluster; nothing was changed")]
     Unexpected,
 }
@@ -154,38 +154,42 @@ pub enum Error {
 // === impl Error ===
 
 impl Error {
-    /// The word for it in metrics.
-    pub fn word(&self) -> &'static str {
+    /// Returns the outcome label for the import metrics.
+    pub fn metric_label(&self) -> &'static str {
         match self {
             Error::ActivationUnknown(_) => "unknown",
-            Error::NotTold { .. } => "not_told",
+            Error::NotPropagated { .. } => "not_told",
             Error::Held { .. } => "held",
             _ => match self.kind() {
-                Kind::Invalid => "invalid",
-                Kind::Unauthenticated | Kind::Forbidden | Kind::NotFound | Kind::Precondition | Kind::Exists => {
-                    "refused"
-                }
-                Kind::Aborted => "aborted",
-                Kind::Exhausted => "exhausted",
-                Kind::Unavailable => "unavailable",
-                Kind::Internal => "failed",
+                FailureKind::Invalid => "invalid",
+                FailureKind::Unauthenticated
+                | FailureKind::Forbidden
+                | FailureKind::NotFound
+                | FailureKind::Precondition
+                | FailureKind::Exists => "refused",
+                FailureKind::Aborted => "aborted",
+                FailureKind::Exhausted => "exhausted",
+                FailureKind::Unavailable => "unavailable",
+                FailureKind::Internal => "failed",
             },
         }
     }
 }
 
 impl Error {
-    /// What a program can read of it, if there is more than its message.
+    /// Returns machine-readable details, for errors that have invalid lines or failed safety checks.
     pub fn details(&self) -> Option<v1::ImportFailure> {
         let bad_lines = match self {
-            Error::List(ListFileError::TooManyBadLines { first, .. }) => first.iter().map(show::bad_line).collect(),
-            Error::List(ListFileError::FatalLine(line) | ListFileError::Truncated(line)) => vec![show::bad_line(line)],
+            Error::List(ListFileError::TooManyBadLines { first, .. }) => first.iter().map(messages::bad_line).collect(),
+            Error::List(ListFileError::FatalLine(line) | ListFileError::Truncated(line)) => {
+                vec![messages::bad_line(line)]
+            }
             Error::Held { registry, version, objections } => {
                 return Some(v1::ImportFailure {
                     registry: registry.clone(),
                     held_version: version.0,
-                    stopped: objections.iter().filter_map(show::stopped).collect(),
-                    objections: objections.iter().map(show::objection).collect(),
+                    stopped: objections.iter().filter_map(messages::guard_violation).collect(),
+                    objections: objections.iter().map(messages::objection).collect(),
                     ..v1::ImportFailure::default()
                 });
             }
@@ -196,7 +200,7 @@ impl Error {
 }
 
 impl Failure for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FailureKind {
         match self {
             Error::Invalid(_)
             | Error::Protocol(_)
@@ -204,50 +208,55 @@ impl Failure for Error {
             | Error::Coverage(_)
             | Error::MixedKinds(_)
             | Error::Ambiguous(_)
-            | Error::NotReceived(_)
-            | Error::Silent(_) => Kind::Invalid,
-            // Files are kept on this machine while they are read; if that fails it is not the list's fault.
-            Error::List(ListFileError::Read { source, .. }) if source.raw_os_error().is_some() => Kind::Unavailable,
-            Error::List(_) => Kind::Invalid,
-            Error::UnknownRegistry | Error::Refused(Refusal::UnknownRegistry | Refusal::UnknownVersion) => {
-                Kind::NotFound
+            | Error::UploadFailed(_)
+            | Error::IdleTimeout(_) => FailureKind::Invalid,
+            // An OS error comes from the local spool file, and does not mean that the list is invalid.
+            Error::List(ListFileError::Read { source, .. }) if source.raw_os_error().is_some() => {
+                FailureKind::Unavailable
             }
-            Error::Refused(Refusal::Superseded | Refusal::IsDiscarded) | Error::CallerLeft => Kind::Aborted,
-            Error::LiveRegistry(_)
-            | Error::DoesNotFit(_)
+            Error::List(_) => FailureKind::Invalid,
+            Error::UnknownRegistry
+            | Error::Rejected(CatalogRejection::UnknownRegistry | CatalogRejection::UnknownVersion) => {
+                FailureKind::NotFound
+            }
+            Error::Rejected(CatalogRejection::Superseded | CatalogRejection::IsDiscarded)
+            | Error::ClientDisconnected => FailureKind::Aborted,
+            Error::OptOutRegistry(_)
+            | Error::Incompatible(_)
             | Error::Held { .. }
             | Error::Outdated(_)
-            | Error::NoWayBack(_)
-            | Error::Refused(_) => Kind::Precondition,
-            Error::TooMany { .. } => Kind::Exhausted,
+            | Error::NoRollbackTarget(_)
+            | Error::Rejected(_) => FailureKind::Precondition,
+            Error::TooMany { .. } => FailureKind::Exhausted,
             Error::NotReady
-            | Error::Stopping
-            | Error::TooSlow
+            | Error::ShuttingDown
+            | Error::TimedOut
             | Error::Spool(_)
-            | Error::NoDecision
+            | Error::MetaUnavailable
             | Error::Write(_)
             | Error::NotVerified(_)
             | Error::ActivationUnknown(_)
-            | Error::NotTold { .. } => Kind::Unavailable,
-            Error::ShardRefused { .. } | Error::WrongSum { .. } | Error::Unexpected => Kind::Internal,
+            | Error::NotPropagated { .. } => FailureKind::Unavailable,
+            Error::ShardRejected { .. } | Error::CountMismatch { .. } | Error::Unexpected => FailureKind::Internal,
         }
     }
 
-    fn invalid(&self) -> Option<&Invalid> {
-        if let Error::Invalid(why) = self { Some(why) } else { None }
+    fn invalid_field(&self) -> Option<&InvalidField> {
+        if let Error::Invalid(error) = self { Some(error) } else { None }
     }
 }
 
-/// Why a part was not staged. That it may have been after all is nothing to the caller: its version never answers checks.
-fn unstaged(why: &WriteError) -> String {
-    match why {
+/// Describes a failed staging write. It omits that the write may have succeeded, because the version will never be
+/// active.
+fn format_write_error(error: &WriteError) -> String {
+    match error {
         WriteError::Unknown(shard) => format!("shard {shard} did not respond in time"),
-        why => why.to_string(),
+        error => error.to_string(),
     }
 }
 
-/// An error and what it comes from, as one sentence.
-fn chain(error: &ListFileError) -> String {
+/// Joins an error and its sources with colons.
+fn format_chain(error: &ListFileError) -> String {
     let mut text = error.to_string();
     let mut next = error.source();
     while let Some(source) = next {
@@ -258,18 +267,18 @@ fn chain(error: &ListFileError) -> String {
     text
 }
 
-/// What speaks against a version, as part of a sentence.
-pub fn listed(objections: &[Objection]) -> String {
-    let named: Vec<String> = objections.iter().take(NAMED).map(Objection::to_string).collect();
-    let more = match objections.len().saturating_sub(NAMED) {
+/// Joins the first few objections into a sentence fragment.
+pub fn format_objections(objections: &[Objection]) -> String {
+    let shown: Vec<String> = objections.iter().take(MAX_LISTED_OBJECTIONS).map(Objection::to_string).collect();
+    let more = match objections.len().saturating_sub(MAX_LISTED_OBJECTIONS) {
         0 => String::new(),
         more => format!("; and {more} more"),
     };
-    format!("{}{more}", named.join("; "))
+    format!("{}{more}", shown.join("; "))
 }
 
-/// What to do about it, each once, as the beginning of a sentence.
-fn remedies(objections: &[Objection]) -> String {
+/// Joins the distinct remedies for the objections, capitalized to start a sentence.
+fn format_remedies(objections: &[Objection]) -> String {
     let mut remedies: Vec<&str> = Vec::new();
     for remedy in objections.iter().map(Objection::remedy) {
         if !remedies.contains(&remedy) {
@@ -277,41 +286,41 @@ fn remedies(objections: &[Objection]) -> String {
         }
     }
     let text = remedies.join("; ");
-    let mut letters = text.chars();
-    letters.next().map_or_else(String::new, |first| first.to_uppercase().chain(letters).collect())
+    let mut chars = text.chars();
+    chars.next().map_or_else(String::new, |first| first.to_uppercase().chain(chars).collect())
 }
 
 impl Diagnose for Error {
     fn reason(&self) -> Reason {
         match self {
-            Self::Invalid(why) => why.reason(),
+            Self::Invalid(error) => error.reason(),
             Self::Protocol(..) => reason!("malformed_request"),
             Self::TooLarge(..) => reason!("file_too_large"),
-            Self::List(why) => why.reason(),
+            Self::List(error) => error.reason(),
             Self::MixedKinds(..) => reason!("mixed_list_kinds"),
             Self::Ambiguous(..) => reason!("ambiguous_change"),
-            Self::Coverage(why) => why.reason(),
-            Self::DoesNotFit(why) => why.reason(),
+            Self::Coverage(error) => error.reason(),
+            Self::Incompatible(error) => error.reason(),
             Self::Held { registry, version, .. } => reason!("list_held", registry, version = version.0),
             Self::Outdated(..) => reason!("version_superseded"),
-            Self::NoWayBack(..) => reason!("no_rollback_target"),
+            Self::NoRollbackTarget(..) => reason!("no_rollback_target"),
             Self::UnknownRegistry => reason!("registry_not_found"),
-            Self::LiveRegistry(..) => reason!("is_opt_out_registry"),
+            Self::OptOutRegistry(..) => reason!("is_opt_out_registry"),
             Self::TooMany { max: limit } => reason!("too_many_jobs", limit),
             Self::NotReady => reason!("not_ready"),
-            Self::NotReceived(..) | Self::Silent(..) => reason!("upload_interrupted"),
-            Self::CallerLeft => reason!("canceled"),
-            Self::Stopping => reason!("shutting_down"),
-            Self::TooSlow => reason!("timed_out"),
+            Self::UploadFailed(..) | Self::IdleTimeout(..) => reason!("upload_interrupted"),
+            Self::ClientDisconnected => reason!("canceled"),
+            Self::ShuttingDown => reason!("shutting_down"),
+            Self::TimedOut => reason!("timed_out"),
             Self::Spool(..) => reason!("spool_failed"),
-            Self::NoDecision => reason!("meta_unavailable"),
-            Self::Refused(why) => why.reason(),
+            Self::MetaUnavailable => reason!("meta_unavailable"),
+            Self::Rejected(error) => error.reason(),
             Self::Write(..) => reason!("shard_unavailable"),
-            Self::ShardRefused { why, .. } => why.reason(),
+            Self::ShardRejected { cause: error, .. } => error.reason(),
             Self::NotVerified(..) => reason!("version_not_verified"),
             Self::ActivationUnknown(..) => reason!("outcome_unknown"),
-            Self::NotTold { revision, .. } => reason!("committed_not_confirmed", revision),
-            Self::WrongSum { .. } | Self::Unexpected => reason!("internal"),
+            Self::NotPropagated { revision, .. } => reason!("committed_not_confirmed", revision),
+            Self::CountMismatch { .. } | Self::Unexpected => reason!("internal"),
         }
     }
 }
@@ -321,8 +330,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_part_that_may_have_been_staged_is_an_import_that_changed_nothing() {
-        let said = Error::from(WriteError::Unknown(ShardId(3))).to_string();
-        assert_eq!(said, "shard 3 did not respond in time; nothing was changed, try again");
+    fn unknown_staging_outcome_reports_nothing_changed() {
+        let message = Error::from(WriteError::Unknown(ShardId(3))).to_string();
+        assert_eq!(message, "shard 3 did not respond in time; nothing was changed, try again");
     }
 }

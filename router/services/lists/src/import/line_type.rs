@@ -1,4 +1,5 @@
-//! What is special about loading line type files. A number that is missing from one can pass for a landline.
+//! Stricter import rules for line type (wireless or landline) files. A number that is missing from one can be mistaken
+//! for a landline.
 
 use dnc_core::policy::LineFile;
 use dnc_core::registry::RegistryKind;
@@ -6,10 +7,10 @@ use dnc_diagnostic::reason;
 use dnc_files::{FileSummary, Options, Purpose, plain_name};
 
 use super::error::Error;
-use super::read::Lists;
+use super::read::ParsedLists;
 
-/// How a registry of this type reads its files.
-pub fn options(kind: RegistryKind, options: Options) -> Options {
+/// Adjusts the parser options for a registry type. Lists of wireless numbers tolerate no invalid lines.
+pub fn adjust_options(kind: RegistryKind, options: Options) -> Options {
     match kind {
         RegistryKind::LineType(LineFile::WirelessBlocks) => {
             Options { purpose: Purpose::WirelessBlocks, max_bad_lines: 0, ..options }
@@ -20,7 +21,7 @@ pub fn options(kind: RegistryKind, options: Options) -> Options {
 }
 
 /// Rejects a ported-number file that has ranges, or whose name says that it belongs in the other registry.
-pub fn check_files(kind: RegistryKind, lists: &Lists) -> Result<(), Error> {
+pub fn check_files(kind: RegistryKind, lists: &ParsedLists) -> Result<(), Error> {
     let (opposite, phrases): (_, &[&str]) = match kind {
         RegistryKind::LineType(LineFile::PortedToWireless) => {
             (LineFile::PortedToLandline, &["towireline", "tolandline"])
@@ -30,15 +31,15 @@ pub fn check_files(kind: RegistryKind, lists: &Lists) -> Result<(), Error> {
     };
     let has_ranges = |list: &&FileSummary| list.read_as.columns.len() > 1 || list.numbers > list.lines;
     if let Some(list) = lists.files.iter().flat_map(|file| &file.lists).find(has_ranges) {
-        let why =
+        let detail =
             "a row has several numbers, which may be a range; load the NORANGE file, which has one number per line";
-        return Err(Error::DoesNotFit(
-            reason!("wrong_registry_for_file", file = list.name).message(format!("{}: {why}", list.name)),
+        return Err(Error::Incompatible(
+            reason!("wrong_registry_for_file", file = list.name).message(format!("{}: {detail}", list.name)),
         ));
     }
     let mut names = lists.files.iter().flat_map(|file| file.lists.iter().map(|list| &list.name).chain([&file.name]));
     match names.find(|name| phrases.iter().any(|phrase| plain_name(name).contains(phrase))) {
-        Some(name) => Err(Error::DoesNotFit(reason!("wrong_registry_for_file", file = name).message(format!(
+        Some(name) => Err(Error::Incompatible(reason!("wrong_registry_for_file", file = name).message(format!(
             "{name}: by its name, this file belongs in a registry of type {}, but this registry has the type {kind}",
             RegistryKind::LineType(opposite)
         )))),

@@ -1,24 +1,29 @@
-//! Imports: list files become a new version of a registry, whole or not at all.
+//! Imports list files atomically as a new version of a registry.
 //!
-//! [`Imports::run`] reads like a table of contents: parse what is asked for ([`request`]), receive the files
-//! ([`receive`]), and load them ([`load`]): read them into blocks or changes ([`read`]), settle what they cover ([`scope`]),
-//! begin a version ([`version`]), see how it is made of the one before ([`delta`], [`timeline`]), cut it into pieces ([`plan`],
-//! [`amend`]) and write them to the shards' logs ([`stage`]), wait until the replicas have it ([`ready`]), judge whether it may
-//! replace what is there ([`judge`], [`areas`]), and make it active in one step ([`version`]). Until that step nothing changes
-//! for anybody: on any failure the version is given up, or held if something speaks against it. What a line holds is never logged, and shown to nobody but the caller of a dry run.
+//! [`Imports::run`] parses the request ([`request`]) and receives the files ([`receive`]). Then [`load`] runs these
+//! steps:
 //!
-//! [`activate`] makes held and older versions active, [`prune`] deletes what no version needs, [`record`] keeps the
-//! history.
+//! - Parse the files into blocks or changes ([`read`]), and resolve which areas they cover ([`scope`]).
+//! - Start a version ([`version`]), and compute how it differs from its parent ([`delta`], [`timeline`]).
+//! - Split it into batches ([`plan`], [`edit_plan`]), and write them to the shards' logs ([`stage`]).
+//! - Wait until the replicas have it ([`ready`]), and run the safety checks ([`safety`], [`areas`]).
+//! - Activate it with one catalog change ([`version`]).
+//!
+//! Checks see no change before the last step. On any failure the version is discarded, or held for review if it failed
+//! a safety check. The contents of a line are never logged, and are returned only to the client of a dry run.
+//!
+//! [`activate`] activates held and older versions, [`prune`] deletes unneeded blocks, and [`history`] records results.
 
 mod activate;
 mod additions;
-mod amend;
 mod areas;
 mod delta;
+mod edit_plan;
 mod error;
-mod judge;
+mod history;
 mod line_type;
 mod load;
+mod messages;
 pub mod options;
 mod plan;
 mod progress;
@@ -26,11 +31,10 @@ mod prune;
 mod read;
 pub mod ready;
 mod receive;
-mod record;
 mod report;
 pub mod request;
+mod safety;
 mod scope;
-mod show;
 mod stage;
 #[cfg(test)]
 mod tests;
@@ -43,8 +47,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_clock::{now_ms, today};
-use dnc_cluster::{SharedCluster, can_answer};
-use dnc_core::catalog::Refusal;
+use dnc_cluster::{SharedCluster, can_serve};
+use dnc_core::catalog::CatalogRejection;
 use dnc_core::ids::RegistryId;
 use dnc_core::privacy::{log_key, masked};
 use dnc_core::registry::{Registry, Trigger};
@@ -60,156 +64,172 @@ use tonic::Status;
 use tracing::{info, warn};
 use uuid::Uuid;
 
-pub use self::activate::Activated;
+pub use self::activate::Activation;
 pub use self::error::Error;
-use self::load::Load;
+use self::history::Job;
+use self::load::SpooledImport;
+pub use self::messages::objection as objection_to_proto;
 pub use self::options::{ImportOptions, MAX_CHUNK_BYTES};
 pub use self::progress::Progress;
-use self::record::Job;
 use self::request::LoadRequest;
-pub use self::show::objection as shown_objection;
 use crate::options::Options;
-use crate::spool::Received;
+use crate::spool::SpooledList;
 use crate::telemetry;
 
-/// How long to wait for a registry that another router may have made a moment ago.
-const REGISTRY_WAIT: Duration = Duration::from_secs(1);
+/// How long to wait for a registry that another router may have just created.
+const REGISTRY_WAIT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Loads lists. Clones share the limit on how many are loaded at a time.
+/// Runs list imports. Clones share the concurrency limit.
 #[derive(Clone)]
 pub struct Imports {
     cluster: SharedCluster,
     options: Arc<Options>,
     slots: Arc<Semaphore>,
-    /// Told when a version became active: older ones may not be needed any more.
-    pruning: Arc<Notify>,
+    /// Wakes the pruner after an activation, which may make older versions obsolete.
+    prune_signal: Arc<Notify>,
     stop: CancellationToken,
 }
 
-/// The right to run one import.
+/// A permit to run one import.
 #[derive(Debug)]
-pub struct Slot {
+pub struct ImportSlot {
     _permit: OwnedSemaphorePermit,
 }
 
 // === impl Imports ===
 
 impl Imports {
-    /// Imports into this cluster, until `stop`: then they give up.
+    /// Creates the importer. Canceling `stop` aborts the imports in progress.
     pub fn new(cluster: SharedCluster, options: Arc<Options>, stop: CancellationToken) -> Self {
         let slots = Arc::new(Semaphore::new(options.import.max_at_once));
-        Self { cluster, options, slots, pruning: Arc::default(), stop }
+        Self { cluster, options, slots, prune_signal: Arc::default(), stop }
     }
 
-    /// Takes a place, if one is free.
-    pub fn slot(&self) -> Result<Slot, Error> {
+    /// Acquires an import slot, or fails with [`Error::TooMany`] if none is free.
+    pub fn try_acquire_slot(&self) -> Result<ImportSlot, Error> {
         let permit = Arc::clone(&self.slots).try_acquire_owned();
         permit
-            .map(|permit| Slot { _permit: permit })
+            .map(|permit| ImportSlot { _permit: permit })
             .map_err(|_| Error::TooMany { max: self.options.import.max_at_once })
     }
 
-    /// Waits, once they have been stopped, until all imports have given up, or the deadline.
-    pub async fn finish(&self, deadline: Instant) {
-        let all = u32::try_from(self.options.import.max_at_once).expect("checked with the options");
-        // Those that do not end in time are given up by whoever loads into their registry later.
-        let _ = tokio::time::timeout_at(deadline, self.slots.acquire_many(all)).await;
+    /// After `stop` is canceled, waits until all imports have exited or the deadline passes.
+    pub async fn drain(&self, deadline: Instant) {
+        let all_slots =
+            u32::try_from(self.options.import.max_at_once).expect("max_at_once was validated with the options");
+        // If an import does not exit in time, a later import into the same registry discards its version.
+        let _ = tokio::time::timeout_at(deadline, self.slots.acquire_many(all_slots)).await;
     }
 
-    /// Deletes what no version needs any more, whenever one became active here and now and then, until `stop`.
-    pub async fn keep_pruning(self, stop: CancellationToken) {
-        prune::keep_pruning(self.cluster, self.pruning, stop).await;
+    /// Deletes unneeded blocks periodically and after each activation on this router, until `stop` is canceled.
+    pub async fn run_pruner(self, stop: CancellationToken) {
+        prune::run(self.cluster, self.prune_signal, stop).await;
     }
 
-    /// Loads what a caller sends: a header, then files. Ends within the limits that the options set, and keeps what
-    /// came of it in the registry's history.
+    /// Imports a client's upload (a header, then files) within the configured limits, and records the result in the
+    /// registry's history.
     pub async fn run(
         &self,
-        slot: Slot,
+        slot: ImportSlot,
         parts: impl Stream<Item = Result<v1::ImportRequest, Status>> + Send + Unpin,
         progress: Progress,
     ) -> Result<v1::ImportResult, Error> {
         let started = Instant::now();
-        let job = Job { load: Uuid::now_v7().as_u128(), trigger: Trigger::Import, started_ms: now_ms() };
+        let job = Job { id: Uuid::now_v7().as_u128(), trigger: Trigger::Import, started_ms: now_ms() };
         let mut target = None;
         let received = self.receive(parts, &progress, &mut target).boxed();
-        let received = self.unless_stopped(&progress, started + self.limit(), received).await;
+        let received = self.run_cancelable(&progress, started + self.timeout(), received).await;
         let outcome = match received {
-            Ok((asked, registry, files)) => {
-                let load =
-                    Load { asked, registry, files, progress: &progress, load: job.load, started, is_sync: false };
+            Ok((request, registry, files)) => {
+                let load = SpooledImport {
+                    request,
+                    registry,
+                    files,
+                    progress: &progress,
+                    import_id: job.id,
+                    started,
+                    is_sync: false,
+                };
                 self.load(load).await
             }
-            Err(why) => Err(why),
+            Err(error) => Err(error),
         };
-        self.tell(&outcome, &progress);
+        self.log_outcome(&outcome, &progress);
         if let Some(registry) = target {
-            record::keep(&self.cluster, registry, record::of_load(job, &outcome)).await;
+            history::append(&self.cluster, registry, history::import_record(job, &outcome)).await;
         }
         drop(slot);
         outcome
     }
 
-    /// Loads files that are here already. It is for the caller to keep what came of it in the registry's history.
+    /// Imports files that are already spooled. The caller must record the result in the registry's history.
     pub async fn run_files(
         &self,
-        slot: Slot,
+        slot: ImportSlot,
         header: v1::ImportHeader,
-        files: Vec<Received>,
+        files: Vec<SpooledList>,
         progress: Progress,
     ) -> Result<v1::ImportResult, Error> {
         let started = Instant::now();
         let outcome = async {
-            let asked = LoadRequest::of(header, today())?;
-            let registry = self.loadable(&asked.registry).await?;
-            let asked = asked.within(&registry)?;
+            let request = LoadRequest::from_header(header, today())?;
+            let registry = self.importable_registry(&request.registry).await?;
+            let request = request.resolve_for(&registry)?;
             if files.is_empty() {
                 return Err(Error::Protocol("an import needs at least one file"));
             }
-            let load = Uuid::now_v7().as_u128();
-            self.load(Load { asked, registry, files, progress: &progress, load, started, is_sync: true }).await
+            let import_id = Uuid::now_v7().as_u128();
+            self.load(SpooledImport {
+                request,
+                registry,
+                files,
+                progress: &progress,
+                import_id,
+                started,
+                is_sync: true,
+            })
+            .await
         };
         let outcome = outcome.await;
-        self.tell(&outcome, &progress);
+        self.log_outcome(&outcome, &progress);
         drop(slot);
         outcome
     }
 
-    /// What a file is by its beginning: full lists and changes are not loaded together. A file that cannot be read is taken for a
-    /// full list: whoever loads it says what is wrong.
-    pub async fn kind_of(&self, registry: &Registry, name: &str, file: &File) -> ListKind {
-        let options =
-            LoadRequest::of(v1::ImportHeader::default(), today()).and_then(|asked| asked.options_for(registry));
+    /// Detects from a file's first rows whether it is a full list or a change list, which must be imported separately.
+    /// An unreadable file counts as a full list, and importing it reports the error.
+    pub async fn detect_kind(&self, registry: &Registry, name: &str, file: &File) -> ListKind {
+        let options = LoadRequest::from_header(v1::ImportHeader::default(), today())
+            .and_then(|request| request.parser_options(registry));
         let (Ok(options), Ok(file)) = (options, file.try_clone()) else { return ListKind::Full };
         let name = name.to_owned();
-        let kind = tokio::task::spawn_blocking(move || read::kind(&name, file, &options)).await;
+        let kind = tokio::task::spawn_blocking(move || read::detect_kind(&name, file, &options)).await;
         kind.ok().flatten().unwrap_or(ListKind::Full)
     }
 
-    /// Takes in what a caller sends. `target` is told which registry it is for as soon as that is known, unless
-    /// nothing will be loaded into it.
+    /// Receives an upload. Except in a dry run, sets `target` as soon as the registry is known to accept imports.
     async fn receive(
         &self,
         parts: impl Stream<Item = Result<v1::ImportRequest, Status>> + Send + Unpin,
         progress: &Progress,
         target: &mut Option<RegistryId>,
-    ) -> Result<(LoadRequest, Registry, Vec<Received>), Error> {
-        let mut receiver = receive::Receiver::new(parts, &self.options);
-        let asked = LoadRequest::of(receiver.header().await?, today())?;
-        let registry = self.loadable(&asked.registry).await?;
-        if !asked.dry_run {
+    ) -> Result<(LoadRequest, Registry, Vec<SpooledList>), Error> {
+        let mut receiver = receive::UploadReceiver::new(parts, &self.options);
+        let request = LoadRequest::from_header(receiver.header().await?, today())?;
+        let registry = self.importable_registry(&request.registry).await?;
+        if !request.dry_run {
             *target = Some(registry.id);
         }
-        let asked = asked.within(&registry)?;
-        let files = receiver.files(asked.total_bytes, progress).await?;
-        Ok((asked, registry, files))
+        let request = request.resolve_for(&registry)?;
+        let files = receiver.files(request.total_bytes, progress).await?;
+        Ok((request, registry, files))
     }
 
-    /// A registry into which lists can be loaded.
-    async fn loadable(&self, name: &str) -> Result<Registry, Error> {
-        let registry = self.registry(name).await?;
+    /// Finds a registry that accepts imports: it is versioned, enabled and not retired.
+    async fn importable_registry(&self, name: &str) -> Result<Registry, Error> {
+        let registry = self.versioned_registry(name).await?;
         if !registry.settings.enabled {
-            return Err(Error::DoesNotFit(
+            return Err(Error::Incompatible(
                 reason!("registry_disabled", registry = registry.name)
                     .message("this registry is disabled; enable it before you import"),
             ));
@@ -217,51 +237,52 @@ impl Imports {
         Ok(registry)
     }
 
-    /// A registry that has versions.
-    async fn registry(&self, name: &str) -> Result<Registry, Error> {
-        let found = self.cluster.wait_for(REGISTRY_WAIT, |c| can_answer(c) && c.registry_named(name).is_some()).await;
-        let known = found.unwrap_or_else(|_| self.cluster.known());
-        if !can_answer(&known.catalog) {
+    /// Finds a registry, rejecting opt-out registries (which have no versions) and retired ones.
+    async fn versioned_registry(&self, name: &str) -> Result<Registry, Error> {
+        let result =
+            self.cluster.wait_for(REGISTRY_WAIT_TIMEOUT, |c| can_serve(c) && c.registry_named(name).is_some()).await;
+        let snapshot = result.unwrap_or_else(|_| self.cluster.snapshot());
+        if !can_serve(&snapshot.catalog) {
             return Err(Error::NotReady);
         }
-        let registry = known.catalog.registry_named(name);
+        let registry = snapshot.catalog.registry_named(name);
         let registry = registry.cloned().ok_or(Error::UnknownRegistry)?;
-        if registry.kind.is_live() {
-            return Err(Error::LiveRegistry(registry.kind));
+        if registry.kind.is_internal() {
+            return Err(Error::OptOutRegistry(registry.kind));
         }
         if registry.retired {
-            return Err(Error::Refused(Refusal::Retired));
+            return Err(Error::Rejected(CatalogRejection::Retired));
         }
         Ok(registry)
     }
 
-    /// Ends early when the caller has left, the router stops or the time is up.
-    async fn unless_stopped<T>(
+    /// Runs `work`, but fails early if the client disconnects, the router shuts down or the deadline passes.
+    async fn run_cancelable<T>(
         &self,
         progress: &Progress,
         deadline: Instant,
         work: BoxFuture<'_, Result<T, Error>>,
     ) -> Result<T, Error> {
         tokio::select! {
-            // To stop goes first: work that is done at once must not begin when the router ends.
+            // Poll for shutdown first, so that even work that would complete immediately does not start.
             biased;
-            () = self.stop.cancelled() => Err(Error::Stopping),
-            done = work => done,
-            () = progress.gone() => Err(Error::CallerLeft),
-            () = tokio::time::sleep_until(deadline) => Err(Error::TooSlow),
+            () = self.stop.cancelled() => Err(Error::ShuttingDown),
+            result = work => result,
+            () = progress.closed() => Err(Error::ClientDisconnected),
+            () = tokio::time::sleep_until(deadline) => Err(Error::TimedOut),
         }
     }
 
-    fn limit(&self) -> Duration {
+    fn timeout(&self) -> Duration {
         Duration::from_secs(self.options.import.limit_s)
     }
 
-    /// Counts and logs what came of a load.
-    fn tell(&self, outcome: &Result<v1::ImportResult, Error>, progress: &Progress) {
+    /// Records an import's outcome in the metrics and the log.
+    fn log_outcome(&self, outcome: &Result<v1::ImportResult, Error>, progress: &Progress) {
         match outcome {
-            Ok(result) if result.dry_run => telemetry::import("dry_run", 0),
+            Ok(result) if result.dry_run => telemetry::record_import("dry_run", 0),
             Ok(result) => {
-                telemetry::import("done", result.processed);
+                telemetry::record_import("done", result.processed);
                 info!(
                     registry = result.registry,
                     version = result.version,
@@ -273,10 +294,10 @@ impl Imports {
                     "list imported"
                 );
             }
-            Err(why) => {
-                telemetry::import(why.word(), progress.numbers());
-                // It names files, and people name files after numbers.
-                let error = masked(&why.to_string(), log_key(&self.cluster.known().catalog)).into_owned();
+            Err(error) => {
+                telemetry::record_import(error.metric_label(), progress.numbers());
+                // The message includes file names, which can contain phone numbers.
+                let error = masked(&error.to_string(), log_key(&self.cluster.snapshot().catalog)).into_owned();
                 warn!(error, "import failed");
             }
         }

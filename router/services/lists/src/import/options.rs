@@ -2,35 +2,35 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Most bytes in one piece of an import.
+/// The maximum size of one chunk of an upload.
 pub const MAX_CHUNK_BYTES: usize = 1 << 20;
 
 /// Limits on imports.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ImportOptions {
-    /// Most imports at a time.
+    /// The maximum number of concurrent imports.
     pub max_at_once: usize,
-    /// Most bytes of all files of one import together, as they arrive.
+    /// The maximum total size of one import's files, as uploaded.
     pub max_bytes: u64,
-    /// Most files in one import.
+    /// The maximum number of files in one import.
     pub max_files: usize,
-    /// Most blocks in one import, which limits its memory: 1.3 kB each at most.
+    /// The maximum number of blocks in one import. Limits memory: a block takes up to 1.3 kB.
     pub max_blocks: usize,
-    /// Most changes in one import of change lists, which limits its memory: 24 bytes each.
+    /// The maximum number of changes in one import of change lists. Limits memory: a change takes 24 bytes.
     pub max_changes: usize,
-    /// Shards that are written to at a time.
+    /// How many shards are written to concurrently.
     pub shards_at_once: usize,
-    /// How long the caller may be silent while it sends, seconds.
+    /// How long an upload may be idle, in seconds.
     pub idle_s: u64,
-    /// How long one run may take to be written, seconds.
+    /// The timeout for writing one batch of blocks to a shard, in seconds.
     pub run_s: u64,
-    /// How long replicas may take to be ready after the last run, seconds.
+    /// How long replicas may take to become ready after the last batch, in seconds.
     pub verify_s: u64,
-    /// How long an import may take from its first write to a shard to its last, seconds. Whoever loads into the same
-    /// registry later gives up what another router began longer ago, and five minutes: it must be gone.
+    /// The time limit from an import's first shard write to its last, in seconds. A later import into the same registry
+    /// discards unfinished versions that are older than this plus 5 minutes, because they must be abandoned.
     pub stage_s: u64,
-    /// How long an import may take in all, seconds.
+    /// The time limit for a whole import, in seconds.
     pub limit_s: u64,
 }
 

@@ -1,4 +1,4 @@
-//! How far an import is, told to its caller as far as they keep up.
+//! Best-effort progress events for the client of an import.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,10 +10,10 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tonic::Status;
 
-/// The least time between two events of one phase.
-const PAUSE: Duration = Duration::from_millis(100);
+/// The minimum time between events of the same phase.
+const MIN_EVENT_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Tells how far an import is. Clones share it.
+/// Reports an import's progress. Clones share their state.
 #[derive(Clone)]
 pub struct Progress {
     inner: Arc<Inner>,
@@ -22,73 +22,77 @@ pub struct Progress {
 struct Inner {
     sender: mpsc::Sender<Result<v1::ImportEvent, Status>>,
     numbers: AtomicU64,
-    now: Mutex<Now>,
+    state: Mutex<PhaseState>,
 }
 
-struct Now {
+struct PhaseState {
     phase: v1::ImportPhase,
     done: u64,
     total: u64,
-    told: Instant,
+    last_sent: Instant,
 }
 
 // === impl Progress ===
 
 impl Progress {
-    /// Tells it here.
+    /// Creates a reporter that sends its events to `sender`.
     pub fn new(sender: mpsc::Sender<Result<v1::ImportEvent, Status>>) -> Self {
-        let now = Now { phase: v1::ImportPhase::Unspecified, done: 0, total: 0, told: Instant::now() };
-        Self { inner: Arc::new(Inner { sender, numbers: AtomicU64::new(0), now: Mutex::new(now) }) }
+        let state = PhaseState { phase: v1::ImportPhase::Unspecified, done: 0, total: 0, last_sent: Instant::now() };
+        Self { inner: Arc::new(Inner { sender, numbers: AtomicU64::new(0), state: Mutex::new(state) }) }
     }
 
-    /// A phase begins, of this size; 0 if it is not known.
-    pub fn phase(&self, phase: v1::ImportPhase, total: u64) {
-        let mut now = self.inner.now.lock();
-        *now = Now { phase, done: 0, total, told: Instant::now() };
-        self.tell(&now);
+    /// Starts a phase with `total` units of work, or 0 if unknown.
+    pub fn start_phase(&self, phase: v1::ImportPhase, total: u64) {
+        let mut state = self.inner.state.lock();
+        *state = PhaseState { phase, done: 0, total, last_sent: Instant::now() };
+        self.send(&state);
     }
 
-    /// So much of the phase is done.
-    pub fn done(&self, done: u64) {
-        let mut now = self.inner.now.lock();
-        now.done = done;
-        self.tell_at_times(&mut now);
+    /// Sets the units of work completed in this phase.
+    pub fn set_done(&self, done: u64) {
+        let mut state = self.inner.state.lock();
+        state.done = done;
+        self.send_throttled(&mut state);
     }
 
-    /// So much more of the phase is done.
+    /// Adds to the units of work completed in this phase.
     pub fn advance(&self, by: u64) {
-        let mut now = self.inner.now.lock();
-        now.done += by;
-        self.tell_at_times(&mut now);
+        let mut state = self.inner.state.lock();
+        state.done += by;
+        self.send_throttled(&mut state);
     }
 
-    /// So many numbers have been read.
-    pub fn read(&self, numbers: u64) {
+    /// Sets how many phone numbers have been parsed.
+    pub fn set_numbers(&self, numbers: u64) {
         self.inner.numbers.store(numbers, Ordering::Relaxed);
     }
 
-    /// How many numbers have been read.
+    /// Returns how many phone numbers have been parsed.
     pub fn numbers(&self) -> u64 {
         self.inner.numbers.load(Ordering::Relaxed)
     }
 
-    /// Waits until the caller has left.
-    pub async fn gone(&self) {
+    /// Waits until the client disconnects.
+    pub async fn closed(&self) {
         self.inner.sender.closed().await;
     }
 
-    fn tell_at_times(&self, now: &mut Now) {
-        let complete = now.total > 0 && now.done == now.total;
-        if complete || now.told.elapsed() >= PAUSE {
-            now.told = Instant::now();
-            self.tell(now);
+    fn send_throttled(&self, state: &mut PhaseState) {
+        let complete = state.total > 0 && state.done == state.total;
+        if complete || state.last_sent.elapsed() >= MIN_EVENT_INTERVAL {
+            state.last_sent = Instant::now();
+            self.send(state);
         }
     }
 
-    /// A caller that does not keep up misses events, and nothing else.
-    fn tell(&self, now: &Now) {
-        let progress =
-            v1::ImportProgress { phase: now.phase.into(), done: now.done, total: now.total, numbers: self.numbers() };
+    /// Drops the event if the channel is full, so a slow client does not affect the import.
+    fn send(&self, state: &PhaseState) {
+        let progress = v1::ImportProgress {
+            phase: state.phase.into(),
+            done: state.done,
+            total: state.total,
+            numbers: self.numbers(),
+        };
         let _ = self
             .inner
             .sender

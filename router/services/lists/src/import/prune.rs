@@ -1,13 +1,13 @@
-//! Deletes blocks that no kept version needs, and forgets the versions that they were of. docs/adr/0009 says why
-//! this is safe whoever does it, however often, and wherever it stops.
+//! Deletes blocks that no retained list version needs, and removes discarded versions from the catalog. docs/adr/0009
+//! explains why any router can safely run, repeat or interrupt this.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_core::block::BlockId;
-use dnc_core::catalog::{Change, Decision, Refusal};
-use dnc_core::command::{MAX_SWEEP, ShardCommand, ShardRefusal, ShardReply};
+use dnc_core::catalog::{CatalogRejection, Change, Decision};
+use dnc_core::command::{MAX_SWEEP, ShardCommand, ShardRejection, ShardReply};
 use dnc_core::ids::{RegistryId, ShardId, VersionId};
 use dnc_core::registry::{Registry, VersionState};
 use tokio::sync::Notify;
@@ -18,65 +18,63 @@ use uuid::Uuid;
 
 use dnc_cluster::{SharedCluster, WriteError};
 
-/// Time between two rounds, if nothing was activated here: at least, and by how much more at most.
-const ROUND: Duration = Duration::from_secs(300);
-const JITTER_MS: u64 = 300_000;
-/// Time for one page.
-const PAGE: Duration = Duration::from_secs(10);
-/// Time that a shard is left alone after a page: deleting must not take a disk from those who ask.
-const PAUSE: Duration = Duration::from_millis(50);
-/// Time for the meta group to decide.
-const PROPOSE: Duration = Duration::from_secs(10);
+/// The time between rounds without an activation on this router, before jitter.
+const PRUNE_INTERVAL: Duration = Duration::from_secs(300);
+const MAX_JITTER_MS: u64 = 300_000;
+const PAGE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The pause after each page, so that pruning does not starve requests of disk bandwidth.
+const PAGE_DELAY: Duration = Duration::from_millis(50);
+const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What was deleted.
+/// The result of pruning one registry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Pruned {
-    /// Blocks, over all shards.
+pub struct PruneStats {
+    /// The blocks deleted across all shards.
     pub blocks: u64,
-    /// Versions that the catalog could forget.
+    /// The versions that the catalog could remove.
     pub versions: usize,
 }
 
-/// Why it was not finished. What is left is found by the next round.
+/// Why pruning did not finish. The next round picks up the remainder.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A shard did not do its part.
+    /// A write to a shard failed.
     #[error(transparent)]
     Write(#[from] WriteError),
-    /// A shard refused its part.
+    /// A shard rejected the command.
     #[error("shard {0} rejected the request: {1}")]
-    Refused(ShardId, ShardRefusal),
-    /// The meta group refused.
+    ShardRejected(ShardId, ShardRejection),
+    /// The meta group rejected the removal of the versions.
     #[error("{0}")]
-    NotForgotten(Refusal),
-    /// The meta group did not answer.
+    CatalogRejected(CatalogRejection),
+    /// The meta group did not respond.
     #[error("the meta group did not respond")]
-    NoDecision,
-    /// A reply that cannot be.
+    MetaUnavailable,
+    /// A response had the wrong type, or paging did not advance.
     #[error("unexpected response")]
     Unexpected,
 }
 
-/// What is to be pruned of a registry.
+/// The versions of one registry to keep and to prune.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Work {
-    /// Versions whose content stays: all that are not given up.
+struct PrunePlan {
+    /// Versions whose content is retained: all that are not discarded.
     keep: Vec<VersionId>,
-    /// Versions that were given up, and those that were forgotten while some shard held blocks of them.
-    gone: BTreeSet<VersionId>,
+    /// Discarded versions, and versions that were removed from the catalog while a shard still had their blocks.
+    obsolete: BTreeSet<VersionId>,
 }
 
-/// Prunes whenever something was made active here, and now and then what other routers left.
-pub async fn keep_pruning(cluster: SharedCluster, wake: Arc<Notify>, stop: CancellationToken) {
+/// Prunes after each activation on this router, and periodically to finish the work of other routers.
+pub async fn run(cluster: SharedCluster, wake: Arc<Notify>, stop: CancellationToken) {
     let rounds = async {
         loop {
-            let _ = tokio::time::timeout(pause(), wake.notified()).await;
-            let registries: Vec<RegistryId> = cluster.known().catalog.registries.keys().copied().collect();
+            let _ = tokio::time::timeout(next_interval(), wake.notified()).await;
+            let registries: Vec<RegistryId> = cluster.snapshot().catalog.registries.keys().copied().collect();
             for registry in registries {
                 match prune(&cluster, registry).await {
-                    Ok(Pruned { blocks: 0, versions: 0 }) => {}
-                    Ok(pruned) => {
-                        info!(%registry, blocks = pruned.blocks, versions = pruned.versions, "pruned old versions")
+                    Ok(PruneStats { blocks: 0, versions: 0 }) => {}
+                    Ok(stats) => {
+                        info!(%registry, blocks = stats.blocks, versions = stats.versions, "pruned old versions")
                     }
                     Err(error) => warn!(%registry, %error, "failed to prune old versions"),
                 }
@@ -90,66 +88,69 @@ pub async fn keep_pruning(cluster: SharedCluster, wake: Arc<Notify>, stop: Cance
 }
 
 /// Prunes one registry, page by page, if there is anything to prune.
-pub async fn prune(cluster: &SharedCluster, id: RegistryId) -> Result<Pruned, Error> {
-    let known = cluster.known();
-    let Some(Work { keep, gone }) = known.catalog.registries.get(&id).and_then(Work::of) else {
-        return Ok(Pruned::default());
+pub async fn prune(cluster: &SharedCluster, id: RegistryId) -> Result<PruneStats, Error> {
+    let snapshot = cluster.snapshot();
+    let Some(PrunePlan { keep, obsolete }) = snapshot.catalog.registries.get(&id).and_then(PrunePlan::for_registry)
+    else {
+        return Ok(PruneStats::default());
     };
-    let mut pruned = Pruned::default();
-    let mut holding = BTreeSet::new();
-    // Shards leave what is newer than the newest kept version alone: it may have been begun since. So without any
-    // kept version there is nothing that they could delete, and nothing that could need it.
-    let shards = if keep.is_empty() { 0 } else { known.catalog.shard_map.shards() };
+    let mut stats = PruneStats::default();
+    let mut still_stored = BTreeSet::new();
+    // Shards skip versions newer than the newest kept one, because they may have been started since. So if no version
+    // is kept, the shards can delete nothing, and no version depends on their blocks.
+    let shards = if keep.is_empty() { 0 } else { snapshot.catalog.shard_map.shards() };
     for shard in (0..shards).map(ShardId) {
         let mut from = Some(BlockId(0));
         while let Some(first) = from {
             let command = ShardCommand::Prune { registry: id, keep: keep.clone(), from: first, limit: MAX_SWEEP };
-            match cluster.write(shard, &command, Instant::now() + PAGE).await? {
+            match cluster.write(shard, &command, Instant::now() + PAGE_TIMEOUT).await? {
                 ShardReply::Pruned { next: Some(next), .. } if next <= first => return Err(Error::Unexpected),
-                ShardReply::Pruned { deleted, next, holding: still } => {
-                    pruned.blocks += deleted;
-                    holding.extend(still.into_iter().filter(|version| gone.contains(version)));
+                ShardReply::Pruned { deleted, next, holding: page_versions } => {
+                    stats.blocks += deleted;
+                    still_stored.extend(page_versions.into_iter().filter(|version| obsolete.contains(version)));
                     from = next;
                 }
-                ShardReply::Refused(why) => return Err(Error::Refused(shard, why)),
+                ShardReply::Refused(rejection) => return Err(Error::ShardRejected(shard, rejection)),
                 _ => return Err(Error::Unexpected),
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(PAGE_DELAY).await;
         }
     }
-    pruned.versions = gone.len();
-    let change = Change::Forget { registry: id, versions: gone, holding };
-    match cluster.propose(&change, PROPOSE).await {
-        Ok(Decision::Done { .. }) => Ok(pruned),
-        Ok(Decision::Refused(why)) => Err(Error::NotForgotten(why)),
+    stats.versions = obsolete.len();
+    let change = Change::Forget { registry: id, versions: obsolete, holding: still_stored };
+    match cluster.propose(&change, PROPOSE_TIMEOUT).await {
+        Ok(Decision::Done { .. }) => Ok(stats),
+        Ok(Decision::Refused(rejection)) => Err(Error::CatalogRejected(rejection)),
         Ok(_) => Err(Error::Unexpected),
-        Err(_) => Err(Error::NoDecision),
+        Err(_) => Err(Error::MetaUnavailable),
     }
 }
 
-/// Routers do not all prune at the same time.
-fn pause() -> Duration {
-    let chance = u64::try_from(Uuid::new_v4().as_u128() % u128::from(JITTER_MS)).expect("less than JITTER_MS");
-    ROUND + Duration::from_millis(chance)
+/// Adds jitter so that routers do not all prune at the same time.
+fn next_interval() -> Duration {
+    let jitter_ms =
+        u64::try_from(Uuid::new_v4().as_u128() % u128::from(MAX_JITTER_MS)).expect("less than MAX_JITTER_MS");
+    PRUNE_INTERVAL + Duration::from_millis(jitter_ms)
 }
 
-// === impl Work ===
+// === impl PrunePlan ===
 
-impl Work {
-    /// What there is to do, if anything.
-    fn of(registry: &Registry) -> Option<Self> {
-        let is_gone = |state: &VersionState| *state == VersionState::Discarded;
-        if !registry.versions.values().any(|version| is_gone(&version.state)) {
+impl PrunePlan {
+    /// Returns `None` if the registry has no discarded version.
+    fn for_registry(registry: &Registry) -> Option<Self> {
+        let is_discarded = |state: &VersionState| *state == VersionState::Discarded;
+        if !registry.versions.values().any(|version| is_discarded(&version.state)) {
             return None;
         }
-        let (gone, alive): (Vec<_>, Vec<_>) = registry.versions.values().partition(|version| is_gone(&version.state));
-        // More than must be kept: a complete version that is neither active nor among the newest can still be made
-        // active by somebody until it is given up.
-        let mut keep = registry.kept();
-        keep.extend(alive.iter().map(|version| version.id));
-        let ancestors = alive.iter().flat_map(|version| version.ancestry.iter().copied());
-        let forgotten = ancestors.filter(|id| !registry.versions.contains_key(id));
-        let gone: BTreeSet<VersionId> = gone.iter().map(|version| version.id).chain(forgotten).collect();
-        Some(Work { keep: keep.into_iter().collect(), gone })
+        let (obsolete, retained): (Vec<_>, Vec<_>) =
+            registry.versions.values().partition(|version| is_discarded(&version.state));
+        // Keep more than the retention setting requires: an operator can activate any sealed version until it is
+        // discarded.
+        let mut keep = registry.retained_versions();
+        keep.extend(retained.iter().map(|version| version.id));
+        let ancestors = retained.iter().flat_map(|version| version.ancestry.iter().copied());
+        let removed = ancestors.filter(|id| !registry.versions.contains_key(id));
+        let obsolete: BTreeSet<VersionId> = obsolete.iter().map(|version| version.id).chain(removed).collect();
+        Some(PrunePlan { keep: keep.into_iter().collect(), obsolete })
     }
 }

@@ -1,72 +1,72 @@
-//! From files to blocks, or to changes of blocks, on a thread of its own.
+//! Parses list files into blocks of numbers, or into changes, on a blocking thread.
 
 use std::fs::File;
 use std::io::{Seek, SeekFrom};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use dnc_core::block::{Block, BlockId, BlockSetBuilder, TooManyBlocks};
+use dnc_core::block::{Block, BlockId, BlockSetBuilder, TooManyBlocksError};
 use dnc_files::{Changes, Entry, FileSummary, Latest, ListKind, Rejects, SinkError, TooManyChanges};
 use dnc_proto::v1;
 
 use super::Progress;
 use super::error::Error;
-use super::show;
-use crate::spool::Received;
+use super::messages;
+use crate::spool::SpooledList;
 
-/// How to read.
+/// The parser options and memory limits of one import.
 #[derive(Clone, Debug)]
-pub struct How {
-    /// Each file; the bad lines to put up with are those of all files together.
+pub struct ReadOptions {
+    /// Applies to each file, except that `max_bad_lines` is the total for all files.
     pub options: dnc_files::Options,
-    /// Most blocks.
+    /// The maximum number of blocks.
     pub max_blocks: usize,
-    /// Most changes.
+    /// The maximum number of changes.
     pub max_changes: usize,
-    /// Whether the beginnings of the files are to be shown.
+    /// Whether to collect the first rows of each list.
     pub preview: bool,
 }
 
-/// What the files hold.
-pub struct Lists {
-    /// The files, in the order they came.
-    pub files: Vec<ReadFile>,
+/// The parsed content of an import's files.
+pub struct ParsedLists {
+    /// The files, in upload order.
+    pub files: Vec<ParsedFile>,
     /// All their numbers or changes.
     pub entries: Entries,
-    /// Beginnings of the files, if they were to be shown.
+    /// The first rows of the lists, if a preview was requested.
     pub previews: Vec<v1::ListPreview>,
-    /// Numbers read, repeated ones counted each time.
+    /// How many numbers were parsed, including duplicates.
     pub processed: u64,
-    /// Bad lines.
+    /// How many lines were invalid.
     pub failed: u64,
-    /// The first of them.
+    /// The locations and errors of the first invalid lines.
     pub bad_lines: Vec<v1::BadLine>,
-    /// Their rows, if the caller wants them back.
+    /// The text of the invalid lines, if the client requested it.
     pub rejects: Rejects,
 }
 
-/// What files hold together. All are of one kind.
+/// The merged entries of all files, which must be of the same kind.
 pub enum Entries {
-    /// Numbers, ascending by block.
+    /// The numbers of full lists, sorted by block.
     Full(Vec<(BlockId, Block)>),
-    /// Changes, the latest of each number.
+    /// The latest change for each number.
     Changes(Latest),
 }
 
-/// One file as it arrived: a list, or an archive of lists.
-pub struct ReadFile {
-    /// Its name.
+/// One uploaded file: a list, or an archive of lists.
+pub struct ParsedFile {
+    /// The file name.
     pub name: String,
-    /// SHA-256 of it.
+    /// The hash of the file as uploaded.
     pub sha256: [u8; 32],
     /// The lists in it.
     pub lists: Vec<FileSummary>,
 }
 
-/// Somebody said stop.
+/// Aborts the parser when the import is canceled.
 #[derive(Debug, thiserror::Error)]
 #[error("the import was aborted")]
-struct GivenUp;
+struct AbortedError;
 
 /// Tells the thread to stop when the future that waits for it is dropped.
 struct StopOnDrop(Arc<AtomicBool>);
@@ -77,28 +77,35 @@ impl Drop for StopOnDrop {
     }
 }
 
-/// Reads all files. Any error means that nothing of them counts.
-pub async fn read(files: Vec<Received>, how: How, progress: &Progress) -> Result<Lists, Error> {
-    progress.phase(v1::ImportPhase::Reading, files.iter().map(|file| file.bytes).sum());
+/// Parses all files. An error in any file fails the whole import.
+pub async fn read(files: Vec<SpooledList>, config: ReadOptions, progress: &Progress) -> Result<ParsedLists, Error> {
+    progress.start_phase(v1::ImportPhase::Reading, files.iter().map(|file| file.bytes).sum());
     let progress = progress.clone();
     let stop = Arc::new(AtomicBool::new(false));
     let _stop_on_drop = StopOnDrop(Arc::clone(&stop));
-    tokio::task::spawn_blocking(move || read_all(files, &how, &progress, &stop)).await.map_err(|_| Error::Unexpected)?
+    tokio::task::spawn_blocking(move || read_all(files, &config, &progress, &stop))
+        .await
+        .map_err(|_| Error::Unexpected)?
 }
 
-/// What a file is, by its beginning. It is left at its beginning.
-pub fn kind(name: &str, mut file: File, options: &dnc_files::Options) -> Option<ListKind> {
+/// Detects a file's kind from its first row, and rewinds the file.
+pub fn detect_kind(name: &str, mut file: File, options: &dnc_files::Options) -> Option<ListKind> {
     let kind =
         dnc_files::preview(name, &mut file, options, 1).ok().and_then(|preview| Some(preview.files.first()?.kind));
     file.seek(SeekFrom::Start(0)).ok()?;
     kind
 }
 
-fn read_all(files: Vec<Received>, how: &How, progress: &Progress, stop: &AtomicBool) -> Result<Lists, Error> {
-    let mut blocks = BlockSetBuilder::with_limit(how.max_blocks);
-    let mut changes = Changes::with_max(how.max_changes);
+fn read_all(
+    files: Vec<SpooledList>,
+    config: &ReadOptions,
+    progress: &Progress,
+    stop: &AtomicBool,
+) -> Result<ParsedLists, Error> {
+    let mut blocks = BlockSetBuilder::with_limit(config.max_blocks);
+    let mut changes = Changes::with_max(config.max_changes);
     let mut kind = None;
-    let mut lists = Lists {
+    let mut lists = ParsedLists {
         files: Vec::with_capacity(files.len()),
         entries: Entries::Full(Vec::new()),
         previews: Vec::new(),
@@ -107,24 +114,24 @@ fn read_all(files: Vec<Received>, how: &How, progress: &Progress, stop: &AtomicB
         bad_lines: Vec::new(),
         rejects: Rejects::default(),
     };
-    let mut before = 0;
+    let mut bytes_read = 0;
     for mut file in files {
-        if how.preview && lists.previews.len() < show::MAX_PREVIEWS {
-            let preview = dnc_files::preview(&file.name, &mut file.file, &how.options, show::PREVIEW_ROWS)?;
-            let room = show::MAX_PREVIEWS - lists.previews.len();
-            lists.previews.extend(preview.files.iter().take(room).map(show::preview));
+        if config.preview && lists.previews.len() < messages::MAX_PREVIEWS {
+            let preview = dnc_files::preview(&file.name, &mut file.file, &config.options, messages::PREVIEW_ROWS)?;
+            let remaining = messages::MAX_PREVIEWS - lists.previews.len();
+            lists.previews.extend(preview.files.iter().take(remaining).map(messages::preview));
         }
         let options = dnc_files::Options {
-            max_bad_lines: how.options.max_bad_lines.saturating_sub(lists.failed),
-            ..how.options.clone()
+            max_bad_lines: config.options.max_bad_lines.saturating_sub(lists.failed),
+            ..config.options.clone()
         };
         let mut numbers = lists.processed;
         let mut sink = |entry| -> Result<(), SinkError> {
-            // Once in a while is often enough to tell how far it is, and to be told to stop.
+            // Report progress and check for cancellation only periodically.
             if numbers.is_multiple_of(65_536) {
-                progress.read(numbers);
+                progress.set_numbers(numbers);
                 if stop.load(Ordering::Relaxed) {
-                    return Err(GivenUp.into());
+                    return Err(AbortedError.into());
                 }
             }
             numbers += 1;
@@ -134,22 +141,22 @@ fn read_all(files: Vec<Received>, how: &How, progress: &Progress, stop: &AtomicB
             }
             Ok(())
         };
-        let mut advance = |position: u64| progress.done(before + position);
-        let summary =
-            dnc_files::read(&file.name, &mut file.file, &options, &mut sink, &mut advance).map_err(sort_out)?;
+        let mut on_progress = |position: u64| progress.set_done(bytes_read + position);
+        let summary = dnc_files::read(&file.name, &mut file.file, &options, &mut sink, &mut on_progress)
+            .map_err(classify_error)?;
         if *kind.get_or_insert(summary.kind) != summary.kind {
             return Err(Error::MixedKinds(file.name));
         }
-        before += file.bytes;
+        bytes_read += file.bytes;
         lists.processed += summary.numbers;
         lists.failed += summary.bad_count;
-        let room = options.max_reported.saturating_sub(lists.bad_lines.len());
-        lists.bad_lines.extend(summary.bad_lines.iter().take(room).map(show::bad_line));
+        let remaining = options.max_reported.saturating_sub(lists.bad_lines.len());
+        lists.bad_lines.extend(summary.bad_lines.iter().take(remaining).map(messages::bad_line));
         lists.rejects.extend(&summary.rejects, options.max_reject_bytes);
-        lists.files.push(ReadFile { name: file.name, sha256: file.sha256, lists: summary.files });
+        lists.files.push(ParsedFile { name: file.name, sha256: file.sha256, lists: summary.files });
     }
-    progress.read(lists.processed);
-    progress.done(before);
+    progress.set_numbers(lists.processed);
+    progress.set_done(bytes_read);
     lists.entries = match kind {
         Some(ListKind::Changes) => {
             drop(blocks);
@@ -160,26 +167,26 @@ fn read_all(files: Vec<Received>, how: &How, progress: &Progress, stop: &AtomicB
     Ok(lists)
 }
 
-/// Tells what this module's own sink failed with from what is wrong with a file.
-fn sort_out(error: dnc_files::ListFileError) -> Error {
+/// Distinguishes errors of this module's sink (limits, cancellation) from errors in the file.
+fn classify_error(error: dnc_files::ListFileError) -> Error {
     match error {
-        dnc_files::ListFileError::Sink(why) if why.is::<TooManyBlocks>() || why.is::<TooManyChanges>() => {
-            Error::TooLarge(format!("{why}; nothing was changed"))
+        dnc_files::ListFileError::Sink(cause) if cause.is::<TooManyBlocksError>() || cause.is::<TooManyChanges>() => {
+            Error::TooLarge(format!("{cause}; nothing was changed"))
         }
-        dnc_files::ListFileError::Sink(_) => Error::CallerLeft,
+        dnc_files::ListFileError::Sink(_) => Error::ClientDisconnected,
         other => Error::List(other),
     }
 }
 
-// === impl Lists ===
+// === impl ParsedLists ===
 
-impl Lists {
+impl ParsedLists {
     /// Whether a list has no final line ending, as after an interrupted download.
     pub fn ends_mid_line(&self) -> bool {
         self.files.iter().flat_map(|file| &file.lists).any(|list| list.read_as.ends_mid_line)
     }
 
-    /// Whether the files hold all there is, or changes.
+    /// Returns whether the files are full lists or change lists.
     pub fn kind(&self) -> ListKind {
         match self.entries {
             Entries::Full(_) => ListKind::Full,

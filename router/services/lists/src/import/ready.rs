@@ -1,11 +1,11 @@
-//! Waits until the replicas have a complete version: only then may it answer checks.
+//! Waits until the replicas have a complete list version, which is required before it can be activated.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use dnc_cluster::{NodeVersionStatus, SharedCluster};
 use dnc_core::catalog::ShardMap;
-use dnc_core::command::Seal;
+use dnc_core::command::SealSummary;
 use dnc_core::ids::{NodeId, RegistryId, ShardId, VersionId};
 use dnc_core::registry::Content;
 use dnc_retry::RetryPolicy;
@@ -13,79 +13,79 @@ use tokio::time::Instant;
 
 use super::error::Error;
 
-/// Time for one round of questions.
-const ROUND: Duration = Duration::from_secs(3);
+/// The timeout for one status poll of all nodes.
+const POLL_TIMEOUT: Duration = Duration::from_secs(3);
 /// Delays between two status polls.
-const RETRY: RetryPolicy = RetryPolicy::exact(Duration::from_millis(25), Duration::from_millis(200));
+const POLL_BACKOFF: RetryPolicy = RetryPolicy::exact(Duration::from_millis(25), Duration::from_millis(200));
 
-/// What the replicas must have.
+/// The checksums and counts that the replicas must report.
 #[derive(Clone, Copy, Debug)]
-pub enum Expected<'a> {
-    /// What each shard sealed, by shard.
-    Seals(&'a [Seal]),
-    /// What the shards sealed together, as the catalog has it; the replicas of each must agree.
-    Together {
+pub enum ExpectedContent<'a> {
+    /// The checksum and count that each shard reported when it sealed the version, indexed by shard ID.
+    Seals(&'a [SealSummary]),
+    /// Only the totals, as stored in the catalog. The replicas of each shard must also agree with each other.
+    Totals {
         /// Wrapping sum of the shards' checksums.
         checksum: u64,
-        /// Numbers in all shards.
+        /// The count of numbers across all shards.
         numbers: u64,
     },
 }
 
-/// How far the replicas are, together.
+/// The combined status of all replicas.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Standing {
-    /// All live voters of every shard, a majority at least, have it and agree.
+enum Readiness {
+    /// In every shard, a majority of the voters is live, and all live voters have the same content.
     Ready,
-    /// Not yet.
+    /// Not ready yet, for this reason.
     Waiting(String),
-    /// A replica holds something else than its shard sealed.
-    Differs { shard: ShardId, node: NodeId },
-    /// The shards together hold something else than was sealed.
-    OtherSum,
+    /// A replica's checksum or count differs from its shard's.
+    ReplicaMismatch { shard: ShardId, node: NodeId },
+    /// The totals across the shards differ from those in the catalog.
+    TotalMismatch,
 }
 
-/// Waits until all live voters of every shard, a majority at least, have the version, as it was sealed.
+/// Waits until, in every shard, a majority of the voters is live and all live voters have the expected content.
 pub async fn wait(
     cluster: &SharedCluster,
     (registry, version): (RegistryId, VersionId),
-    expected: Expected<'_>,
+    expected: ExpectedContent<'_>,
     deadline: Instant,
 ) -> Result<(), Error> {
-    let mut backoff = RETRY.backoff();
+    let mut backoff = POLL_BACKOFF.backoff();
     loop {
-        let pause = backoff.next_delay();
-        let round = deadline.min(Instant::now() + ROUND);
-        let statuses = cluster.version_status(registry, version, round).await;
-        let map = &cluster.known().catalog.shard_map;
-        match standing(map, expected, &statuses) {
-            Standing::Ready => return Ok(()),
-            Standing::Differs { shard, node } => {
+        let delay = backoff.next_delay();
+        let poll_deadline = deadline.min(Instant::now() + POLL_TIMEOUT);
+        let statuses = cluster.version_status(registry, version, poll_deadline).await;
+        let map = &cluster.snapshot().catalog.shard_map;
+        match readiness(map, expected, &statuses) {
+            Readiness::Ready => return Ok(()),
+            Readiness::ReplicaMismatch { shard, node } => {
                 return Err(Error::NotVerified(format!(
                     "the replica of shard {shard} on node {node} does not match the version's checksum"
                 )));
             }
-            Standing::OtherSum => {
+            Readiness::TotalMismatch => {
                 return Err(Error::NotVerified("the shards do not match the version's checksum".into()));
             }
-            Standing::Waiting(why) if Instant::now() + pause >= deadline => {
-                return Err(Error::NotVerified(why));
+            Readiness::Waiting(reason) if Instant::now() + delay >= deadline => {
+                return Err(Error::NotVerified(reason));
             }
-            Standing::Waiting(_) => tokio::time::sleep(pause).await,
+            Readiness::Waiting(_) => tokio::time::sleep(delay).await,
         }
     }
 }
 
-fn standing(map: &ShardMap, expected: Expected<'_>, statuses: &[NodeVersionStatus]) -> Standing {
+fn readiness(map: &ShardMap, expected: ExpectedContent<'_>, statuses: &[NodeVersionStatus]) -> Readiness {
     let live: BTreeMap<NodeId, _> =
         statuses.iter().filter_map(|status| Some((status.node, status.result.as_ref().ok()?))).collect();
-    let mut waiting = (map.shards() == 0).then(|| "the shards are not assigned to nodes yet".to_owned());
-    let mut sum = Seal { checksum: 0, numbers: 0 };
+    let mut wait_reason = (map.shards() == 0).then(|| "the shards are not assigned to nodes yet".to_owned());
+    let mut sum = SealSummary { checksum: 0, numbers: 0 };
     for shard in (0..map.shards()).map(ShardId) {
         let voters = map.replicas(shard);
         let mut seal = match expected {
-            Expected::Seals(seals) => seals.get(shard.0 as usize).copied(),
-            Expected::Together { .. } => None,
+            ExpectedContent::Seals(seals) => seals.get(shard.0 as usize).copied(),
+            ExpectedContent::Totals { .. } => None,
         };
         let mut alive = 0;
         for node in voters {
@@ -95,16 +95,16 @@ fn standing(map: &ShardMap, expected: Expected<'_>, statuses: &[NodeVersionStatu
             alive += 1;
             let version = versions.iter().find(|version| version.shard == shard.0);
             let Some(version) = version.filter(|version| version.ready) else {
-                waiting.get_or_insert_with(|| format!("shard {shard} is not ready on node {node}"));
+                wait_reason.get_or_insert_with(|| format!("shard {shard} is not ready on node {node}"));
                 continue;
             };
-            let found = Seal { checksum: version.checksum, numbers: version.numbers };
-            if *seal.get_or_insert(found) != found {
-                return Standing::Differs { shard, node: *node };
+            let actual = SealSummary { checksum: version.checksum, numbers: version.numbers };
+            if *seal.get_or_insert(actual) != actual {
+                return Readiness::ReplicaMismatch { shard, node: *node };
             }
         }
         if alive * 2 <= voters.len() {
-            waiting.get_or_insert_with(|| format!("shard {shard} has no quorum"));
+            wait_reason.get_or_insert_with(|| format!("shard {shard} has no quorum"));
         }
         if let Some(seal) = seal {
             sum.checksum = sum.checksum.wrapping_add(seal.checksum);
@@ -112,22 +112,24 @@ fn standing(map: &ShardMap, expected: Expected<'_>, statuses: &[NodeVersionStatu
         }
     }
     match expected {
-        Expected::Seals(seals) if seals.len() < map.shards() as usize => {
-            Standing::Waiting(waiting.unwrap_or_else(|| "the version is not complete on every shard".into()))
+        ExpectedContent::Seals(seals) if seals.len() < map.shards() as usize => {
+            Readiness::Waiting(wait_reason.unwrap_or_else(|| "the version is not complete on every shard".into()))
         }
-        Expected::Together { checksum, numbers } if waiting.is_none() && sum != (Seal { checksum, numbers }) => {
-            Standing::OtherSum
+        ExpectedContent::Totals { checksum, numbers }
+            if wait_reason.is_none() && sum != (SealSummary { checksum, numbers }) =>
+        {
+            Readiness::TotalMismatch
         }
-        _ => waiting.map_or(Standing::Ready, Standing::Waiting),
+        _ => wait_reason.map_or(Readiness::Ready, Readiness::Waiting),
     }
 }
 
-// === impl Expected ===
+// === impl ExpectedContent ===
 
-impl Expected<'_> {
-    /// What the catalog knows of a sealed version.
-    pub fn of(content: &Content) -> Self {
-        Expected::Together { checksum: content.checksum, numbers: content.numbers }
+impl ExpectedContent<'_> {
+    /// Expects the totals that the catalog stores for a sealed version.
+    pub fn from_content(content: &Content) -> Self {
+        ExpectedContent::Totals { checksum: content.checksum, numbers: content.numbers }
     }
 }
 
@@ -137,7 +139,8 @@ mod tests {
 
     use super::*;
 
-    const SEALS: [Seal; 2] = [Seal { checksum: 7, numbers: 70 }, Seal { checksum: 8, numbers: 80 }];
+    const SEALS: [SealSummary; 2] =
+        [SealSummary { checksum: 7, numbers: 70 }, SealSummary { checksum: 8, numbers: 80 }];
 
     fn map() -> ShardMap {
         ShardMap { replicas: vec![vec![1, 2, 3], vec![1, 2, 3]] }
@@ -156,59 +159,62 @@ mod tests {
     }
 
     #[test]
-    fn all_live_voters_must_have_it_and_they_must_be_a_majority() {
+    fn requires_all_live_voters_and_a_majority() {
         let ready = [true, true];
         let all = [node(1, ready), node(2, ready), node(3, ready)];
-        assert_eq!(standing(&map(), Expected::Seals(&SEALS), &all), Standing::Ready);
+        assert_eq!(readiness(&map(), ExpectedContent::Seals(&SEALS), &all), Readiness::Ready);
         let two = [node(1, ready), node(2, ready), dead(3)];
-        assert_eq!(standing(&map(), Expected::Seals(&SEALS), &two), Standing::Ready);
+        assert_eq!(readiness(&map(), ExpectedContent::Seals(&SEALS), &two), Readiness::Ready);
         let lagging = [node(1, ready), node(2, ready), node(3, [true, false])];
         assert!(matches!(
-            standing(&map(), Expected::Seals(&SEALS), &lagging),
-            Standing::Waiting(why) if why.contains("node 3")
+            readiness(&map(), ExpectedContent::Seals(&SEALS), &lagging),
+            Readiness::Waiting(reason) if reason.contains("node 3")
         ));
         let one = [node(1, ready), dead(2), dead(3)];
-        assert!(matches!(standing(&map(), Expected::Seals(&SEALS), &one), Standing::Waiting(_)));
-        assert!(matches!(standing(&map(), Expected::Seals(&SEALS[..1]), &all), Standing::Waiting(_)));
+        assert!(matches!(readiness(&map(), ExpectedContent::Seals(&SEALS), &one), Readiness::Waiting(_)));
+        assert!(matches!(readiness(&map(), ExpectedContent::Seals(&SEALS[..1]), &all), Readiness::Waiting(_)));
     }
 
     #[test]
-    fn where_no_shards_are_placed_nothing_is_ready() {
-        let nothing = Expected::Together { checksum: 0, numbers: 0 };
-        for expected in [Expected::Seals(&[]), nothing] {
-            assert!(matches!(standing(&ShardMap::default(), expected, &[]), Standing::Waiting(_)));
+    fn not_ready_without_assigned_shards() {
+        let empty = ExpectedContent::Totals { checksum: 0, numbers: 0 };
+        for expected in [ExpectedContent::Seals(&[]), empty] {
+            assert!(matches!(readiness(&ShardMap::default(), expected, &[]), Readiness::Waiting(_)));
         }
     }
 
     #[test]
-    fn a_live_voter_that_does_not_know_the_shard_is_waited_for() {
+    fn waits_for_live_voter_that_lacks_the_shard() {
         let ready = [true, true];
         let mut all = [node(1, ready), node(2, ready), node(3, ready)];
         all[2].result = Ok(vec![version(0, true)]);
-        assert!(matches!(standing(&map(), Expected::Seals(&SEALS), &all), Standing::Waiting(_)));
+        assert!(matches!(readiness(&map(), ExpectedContent::Seals(&SEALS), &all), Readiness::Waiting(_)));
     }
 
     #[test]
-    fn a_replica_that_holds_something_else_is_found() {
+    fn detects_replica_with_wrong_checksum() {
         let ready = [true, true];
         let mut all = [node(1, ready), node(2, ready), node(3, ready)];
         if let Ok(versions) = &mut all[1].result {
             versions[1].checksum = 9;
         }
-        assert_eq!(standing(&map(), Expected::Seals(&SEALS), &all), Standing::Differs { shard: ShardId(1), node: 2 });
+        assert_eq!(
+            readiness(&map(), ExpectedContent::Seals(&SEALS), &all),
+            Readiness::ReplicaMismatch { shard: ShardId(1), node: 2 }
+        );
     }
 
     #[test]
-    fn of_an_older_version_the_replicas_must_agree_and_the_shards_add_up() {
+    fn totals_must_match_and_replicas_must_agree() {
         let all = [node(1, [true, true]), node(2, [true, true]), node(3, [true, true])];
-        let together = Expected::Together { checksum: 15, numbers: 150 };
-        assert_eq!(standing(&map(), together, &all), Standing::Ready);
-        let other = Expected::Together { checksum: 15, numbers: 151 };
-        assert_eq!(standing(&map(), other, &all), Standing::OtherSum);
+        let totals = ExpectedContent::Totals { checksum: 15, numbers: 150 };
+        assert_eq!(readiness(&map(), totals, &all), Readiness::Ready);
+        let wrong_totals = ExpectedContent::Totals { checksum: 15, numbers: 151 };
+        assert_eq!(readiness(&map(), wrong_totals, &all), Readiness::TotalMismatch);
         let mut differing = all.clone();
         if let Ok(versions) = &mut differing[2].result {
             versions[0].checksum = 9;
         }
-        assert_eq!(standing(&map(), together, &differing), Standing::Differs { shard: ShardId(0), node: 3 });
+        assert_eq!(readiness(&map(), totals, &differing), Readiness::ReplicaMismatch { shard: ShardId(0), node: 3 });
     }
 }

@@ -1,9 +1,9 @@
-//! Receives what a caller sends: a header, then each file's name and its bytes.
+//! Receives an upload into spool files: a header, then each file's name followed by its chunks.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-use dnc_core::failure::Invalid;
+use dnc_core::failure::InvalidField;
 use dnc_proto::v1;
 use dnc_proto::v1::import_request::Part;
 use futures::{Stream, StreamExt};
@@ -13,49 +13,48 @@ use super::Progress;
 use super::error::Error;
 use super::options::MAX_CHUNK_BYTES;
 use crate::options::Options;
-use crate::spool::{Received, Spool};
+use crate::spool::{Spool, SpooledList};
 
-/// Longest name of a file, bytes.
-const MAX_FILE_NAME: usize = 255;
+const MAX_FILE_NAME_BYTES: usize = 255;
 
-/// Reads a caller's parts in the order that they must have.
-pub struct Receiver<S> {
+/// Reads the messages of an upload, enforcing their order and the size limits.
+pub struct UploadReceiver<S> {
     parts: S,
-    idle: Duration,
+    idle_timeout: Duration,
     spool_dir: PathBuf,
     max_bytes: u64,
     max_files: usize,
 }
 
-// === impl Receiver ===
+// === impl UploadReceiver ===
 
-impl<S: Stream<Item = Result<v1::ImportRequest, Status>> + Unpin> Receiver<S> {
-    /// Reads from these parts.
+impl<S: Stream<Item = Result<v1::ImportRequest, Status>> + Unpin> UploadReceiver<S> {
+    /// Wraps a client's request stream.
     pub fn new(parts: S, options: &Options) -> Self {
         Self {
             parts,
-            idle: Duration::from_secs(options.import.idle_s),
+            idle_timeout: Duration::from_secs(options.import.idle_s),
             spool_dir: options.spool_dir.clone(),
             max_bytes: options.import.max_bytes,
             max_files: options.import.max_files,
         }
     }
 
-    /// The header, which comes first.
+    /// Receives the header, which must be the first message.
     pub async fn header(&mut self) -> Result<v1::ImportHeader, Error> {
-        match self.next().await? {
+        match self.next_part().await? {
             Some(Part::Header(header)) => Ok(header),
             _ => Err(Error::Protocol("an import must start with a header")),
         }
     }
 
-    /// All files that follow; `total_bytes` is how many they have together, 0 if the caller did not know.
-    pub async fn files(&mut self, total_bytes: u64, progress: &Progress) -> Result<Vec<Received>, Error> {
-        progress.phase(v1::ImportPhase::Receiving, total_bytes);
+    /// Spools all remaining files. `total_bytes` is their announced total size, or 0 if unknown.
+    pub async fn files(&mut self, total_bytes: u64, progress: &Progress) -> Result<Vec<SpooledList>, Error> {
+        progress.start_phase(v1::ImportPhase::Receiving, total_bytes);
         let mut received = Vec::new();
         let mut current: Option<(String, Spool)> = None;
         let mut bytes = 0;
-        while let Some(part) = self.next().await? {
+        while let Some(part) = self.next_part().await? {
             match part {
                 Part::Header(_) => return Err(Error::Protocol("an import must have only one header")),
                 Part::File(file) => {
@@ -77,7 +76,7 @@ impl<S: Stream<Item = Result<v1::ImportRequest, Status>> + Unpin> Receiver<S> {
                     };
                     if chunk.len() > MAX_CHUNK_BYTES {
                         let detail = format!("larger than {MAX_CHUNK_BYTES} bytes");
-                        return Err(Invalid::new("chunk", detail).into());
+                        return Err(InvalidField::new("chunk", detail).into());
                     }
                     bytes += chunk.len() as u64;
                     if bytes > self.max_bytes {
@@ -87,7 +86,7 @@ impl<S: Stream<Item = Result<v1::ImportRequest, Status>> + Unpin> Receiver<S> {
                         )));
                     }
                     current = Some((name, spool.write(chunk).await?));
-                    progress.done(bytes);
+                    progress.set_done(bytes);
                 }
             }
         }
@@ -95,8 +94,8 @@ impl<S: Stream<Item = Result<v1::ImportRequest, Status>> + Unpin> Receiver<S> {
             received.push(spool.finish(name)?);
         }
         if total_bytes > 0 && bytes != total_bytes {
-            // A list that is cut off would make numbers clear that it lists.
-            return Err(Error::NotReceived(format!("received {bytes} bytes, but expected {total_bytes}")));
+            // A truncated list would make listed numbers CLEAR.
+            return Err(Error::UploadFailed(format!("received {bytes} bytes, but expected {total_bytes}")));
         }
         if received.is_empty() {
             return Err(Error::Protocol("an import needs at least one file"));
@@ -104,11 +103,11 @@ impl<S: Stream<Item = Result<v1::ImportRequest, Status>> + Unpin> Receiver<S> {
         Ok(received)
     }
 
-    async fn next(&mut self) -> Result<Option<Part>, Error> {
-        let next = tokio::time::timeout(self.idle, self.parts.next()).await;
-        match next.map_err(|_| Error::Silent(self.idle.as_secs()))? {
+    async fn next_part(&mut self) -> Result<Option<Part>, Error> {
+        let next = tokio::time::timeout(self.idle_timeout, self.parts.next()).await;
+        match next.map_err(|_| Error::IdleTimeout(self.idle_timeout.as_secs()))? {
             None => Ok(None),
-            Some(Err(why)) => Err(Error::NotReceived(why.message().to_owned())),
+            Some(Err(status)) => Err(Error::UploadFailed(status.message().to_owned())),
             Some(Ok(request)) => match request.part {
                 Some(part) => Ok(Some(part)),
                 None => Err(Error::Protocol("the import stream contains an empty message")),
@@ -117,14 +116,14 @@ impl<S: Stream<Item = Result<v1::ImportRequest, Status>> + Unpin> Receiver<S> {
     }
 }
 
-/// A name that can stand in reports and as evidence.
-fn check_name(name: &str) -> Result<(), Invalid> {
-    Invalid::require("name", name, MAX_FILE_NAME)?;
+/// Checks that a file name is safe to include in reports and evidence.
+fn check_name(name: &str) -> Result<(), InvalidField> {
+    InvalidField::require("name", name, MAX_FILE_NAME_BYTES)?;
     if name.contains(['/', '\\']) {
-        return Err(Invalid::new("name", "a file name must not contain a directory"));
+        return Err(InvalidField::new("name", "a file name must not contain a directory"));
     }
     if name.chars().any(char::is_control) {
-        return Err(Invalid::new("name", "a file name must not contain control characters"));
+        return Err(InvalidField::new("name", "a file name must not contain control characters"));
     }
     Ok(())
 }

@@ -1,22 +1,22 @@
-//! What a load did, or would do, as its caller is told.
+//! Builds the results of imports and dry runs.
 
 use dnc_core::ids::VersionId;
 use dnc_core::registry::{Content, LoadReport, Objection};
 use dnc_files::ListKind;
 use dnc_proto::v1;
 
-use super::areas::Change;
+use super::areas::AreaChange;
 use super::delta::VersionDelta;
-use super::read::Lists;
+use super::messages;
+use super::read::ParsedLists;
 use super::scope::Scope;
-use super::show;
-use super::stage::Sum;
+use super::stage::StagedDiff;
 
-/// What a load did.
-pub fn of_load(lists: &Lists, making: &VersionDelta<'_>, staged: &Sum, duration_ms: u64) -> LoadReport {
-    let changed = staged.changed;
-    // Of changes, those that were so already.
-    let unchanged = match making {
+/// Builds the statistics that are stored with a version.
+pub fn load_report(lists: &ParsedLists, delta: &VersionDelta<'_>, staged: &StagedDiff, duration_ms: u64) -> LoadReport {
+    let changed = staged.total;
+    // For edits, count those that had no effect.
+    let unchanged = match delta {
         VersionDelta::Replace(_) => changed.unchanged,
         VersionDelta::Edit(edits) => (edits.adds + edits.drops).saturating_sub(changed.added + changed.dropped),
     };
@@ -31,13 +31,13 @@ pub fn of_load(lists: &Lists, making: &VersionDelta<'_>, staged: &Sum, duration_
     }
 }
 
-/// The result of a load that is active from `revision` on.
-pub fn result(
+/// Builds the response for an import whose version was activated.
+pub fn import_result(
     registry: String,
     version: VersionId,
     content: &Content,
-    changes: &[Change],
-    lists: &Lists,
+    changes: &[AreaChange],
+    lists: &ParsedLists,
     scope: &Scope,
 ) -> v1::ImportResult {
     v1::ImportResult {
@@ -47,33 +47,33 @@ pub fn result(
         unchanged: content.report.unchanged,
         numbers: content.numbers,
         forced: content.report.forced,
-        ..common(registry, changes, content.report.objections.as_deref().unwrap_or_default(), lists, scope)
+        ..base_result(registry, changes, content.report.objections.as_deref().unwrap_or_default(), lists, scope)
     }
 }
 
-/// What a load would do, as far as that can be told without the shards: counts by area. Which numbers would come
-/// and go is known only when they are compared, in the shards.
-pub fn foreseen(
+/// Builds the response for a dry run. It has only per-area counts, because only the shards can determine which numbers
+/// would be added or removed.
+pub fn dry_run_result(
     registry: String,
     numbers: u64,
-    changes: &[Change],
+    changes: &[AreaChange],
     objections: &[Objection],
-    lists: &Lists,
+    lists: &ParsedLists,
     scope: &Scope,
 ) -> v1::ImportResult {
     v1::ImportResult {
         dry_run: true,
         numbers,
         previews: lists.previews.clone(),
-        ..common(registry, changes, objections, lists, scope)
+        ..base_result(registry, changes, objections, lists, scope)
     }
 }
 
-fn common(
+fn base_result(
     registry: String,
-    changes: &[Change],
+    changes: &[AreaChange],
     objections: &[Objection],
-    lists: &Lists,
+    lists: &ParsedLists,
     scope: &Scope,
 ) -> v1::ImportResult {
     v1::ImportResult {
@@ -83,13 +83,13 @@ fn common(
         bad_lines: lists.bad_lines.clone(),
         rejects: lists.rejects.text.clone(),
         rejects_left_out: lists.rejects.left_out,
-        files: scope.files(lists),
+        files: scope.imported_files(lists),
         kind: match lists.kind() {
             ListKind::Full => "full".into(),
             ListKind::Changes => "changes".into(),
         },
-        areas: changes.iter().map(Change::message).collect(),
-        objections: objections.iter().map(show::objection).collect(),
+        areas: changes.iter().map(AreaChange::to_proto).collect(),
+        objections: objections.iter().map(messages::objection).collect(),
         ..v1::ImportResult::default()
     }
 }

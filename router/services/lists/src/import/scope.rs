@@ -1,11 +1,12 @@
-//! What a load speaks for, and as of when: settled from what files declare and what the operator says.
+//! Resolves an import's scope: the areas (area codes or countries) that it covers and their list dates, as declared by
+//! the files and the operator. No I/O.
 //!
-//! `fits` says what a load can be made from. Pure. Never inferred from the numbers: a list that happens to hold none of an area still covers
-//! it, and one that is cut off must not pass for a complete list of less.
+//! The scope is never inferred from the numbers. A list with no numbers in an area still covers it, and a truncated
+//! list must not pass for a complete list of fewer areas. `compatibility` checks a scope against the parent version.
 
+mod compatibility;
 mod dates;
 mod declaration;
-mod fits;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -13,7 +14,7 @@ use std::ops::RangeInclusive;
 
 use dnc_core::area::Area;
 use dnc_core::hex;
-use dnc_core::place::Place;
+use dnc_core::place::Jurisdiction;
 use dnc_core::registry::{Coverage, RegistryKind, Source};
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_files::{FileSummary, ListKind};
@@ -23,95 +24,94 @@ use sha2::{Digest, Sha256};
 
 pub use self::dates::is_undated;
 pub use self::declaration::Declaration;
-use super::areas::{self, Counts};
+use super::areas::{self, AreaCounts};
 use super::error::Error;
-use super::read::{Entries, Lists, ReadFile};
+use super::read::{Entries, ParsedFile, ParsedLists};
 
-/// Areas that a note names.
-const NAMED: usize = 5;
-/// Longest text of file names in a source, bytes.
-const MAX_NAMES: usize = 1_024;
+/// How many areas a note lists.
+const MAX_LISTED_AREAS: usize = 5;
+/// The length limit for the joined file names in a [`Source`].
+const MAX_FILE_NAMES_BYTES: usize = 1_024;
 
-/// What a load speaks for.
+/// The areas that an import covers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Scope {
-    /// All numbers there are.
+    /// All areas.
     Everywhere(Origin),
-    /// These areas.
+    /// Only these areas.
     Areas(BTreeMap<Area, Origin>),
 }
 
-/// Where a part of a load comes from.
+/// The files that supply one area, or the whole import.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Origin {
-    /// The date of its lists.
+    /// The combined date of the files' lists.
     list_date: Date,
-    /// The files, each once, in the order they came.
+    /// The name and SHA-256 of each distinct file, in upload order.
     files: Vec<(String, [u8; 32])>,
 }
 
 // === impl Scope ===
 
 impl Scope {
-    /// Settles what these lists speak for in a registry of this kind, and notes what the operator should know.
-    pub fn settle(
+    /// Resolves the scope of `lists` for a registry of type `kind`, and appends warnings for the operator to `notes`.
+    pub fn resolve(
         kind: RegistryKind,
         declaration: &Declaration,
-        lists: &Lists,
+        lists: &ParsedLists,
         notes: &mut Vec<Diagnostic>,
     ) -> Result<Self, Error> {
-        // A federal or state list that speaks for too much makes numbers CLEAR; so it must say for what it speaks.
+        // Overstated coverage of a federal or state list makes numbers CLEAR, so its coverage must be explicit.
         let must_declare = matches!(kind, RegistryKind::Federal | RegistryKind::State);
-        let declaration = &*declaration.or_usual(lists);
-        let everywhere = speak_for_everything(declaration, lists, must_declare, notes)?;
-        // What several full lists make together is as old as the oldest, and what follows from several change lists as new as
-        // the newest.
-        let joined_date: fn(Date, Date) -> Date = match lists.kind() {
+        let declaration = &*declaration.with_default_coverage(lists);
+        let everywhere = covers_everything(declaration, lists, must_declare, notes)?;
+        // Merged full lists take the oldest date, and merged change lists take the newest.
+        let merge_dates: fn(Date, Date) -> Date = match lists.kind() {
             ListKind::Full => Ord::min,
             ListKind::Changes => Ord::max,
         };
         let mut covers_used = false;
-        let mut whole: Option<Origin> = None;
+        let mut combined: Option<Origin> = None;
         let mut areas: BTreeMap<Area, Origin> = BTreeMap::new();
         for file in &lists.files {
             for list in &file.lists {
                 let date = dates::list_date(declaration, file, list, must_declare || kind.is_line_type(), notes)?;
-                let origin = Origin::of(date, file);
-                Origin::join(&mut whole, &origin, joined_date);
+                let origin = Origin::new(date, file);
+                Origin::merge(&mut combined, &origin, merge_dates);
                 covers_used |= list.declared.areas.is_empty();
-                for area in declared(declaration, list) {
-                    let mut joined = areas.remove(area);
-                    Origin::join(&mut joined, &origin, joined_date);
-                    areas.extend(joined.map(|origin| (*area, origin)));
+                for area in declared_areas(declaration, list) {
+                    let mut merged = areas.remove(area);
+                    Origin::merge(&mut merged, &origin, merge_dates);
+                    areas.extend(merged.map(|origin| (*area, origin)));
                 }
             }
         }
-        let forgotten = declaration.covers.iter().find(|area| !areas.contains_key(area));
-        if let Some(area) = forgotten.filter(|_| !covers_used) {
+        let area_without_file = declaration.covers.iter().find(|area| !areas.contains_key(area));
+        if let Some(area) = area_without_file.filter(|_| !covers_used) {
             return Err(Error::Coverage(reason!("area_code_without_file", area = area.to_string()).message(format!(
                 "area code {area} was specified as covered, but every file declares its own area codes and none \
                  declares this one; add its file or remove it from the coverage"
             ))));
         }
-        if let Some(place) = declaration.jurisdiction {
-            if let Some(area) = areas.keys().find(|area| place.excludes(**area)) {
+        if let Some(jurisdiction) = declaration.jurisdiction {
+            if let Some(area) = areas.keys().find(|area| jurisdiction.excludes(**area)) {
                 return Err(Error::Coverage(reason!("invalid_area", area = area.to_string()).message(format!(
-                    "area code {area} is outside this registry's jurisdiction, {place}: load its list into a \
+                    "area code {area} is outside this registry's jurisdiction, {jurisdiction}: load its list into a \
                      separate registry"
                 ))));
             }
             if everywhere {
-                notes.extend(elsewhere(place, lists));
+                notes.extend(outside_jurisdiction_note(jurisdiction, lists));
             }
         }
-        match whole {
+        match combined {
             None => Err(Error::Coverage(reason!("file_empty").message("the files contain no list"))),
             Some(origin) if everywhere => Ok(Scope::Everywhere(origin)),
             Some(_) => Ok(Scope::Areas(areas)),
         }
     }
 
-    /// Whether the load speaks for this area.
+    /// Returns whether the import covers `area`.
     pub fn covers(&self, area: Area) -> bool {
         match self {
             Scope::Everywhere(_) => true,
@@ -119,8 +119,8 @@ impl Scope {
         }
     }
 
-    /// The ranges of blocks that are replaced, ascending and apart.
-    pub fn ranges(&self) -> Vec<RangeInclusive<u64>> {
+    /// Returns the block ID ranges to replace, sorted and disjoint.
+    pub fn block_ranges(&self) -> Vec<RangeInclusive<u64>> {
         match self {
             Scope::Everywhere(_) => vec![0..=u64::MAX],
             Scope::Areas(areas) => {
@@ -131,30 +131,32 @@ impl Scope {
         }
     }
 
-    /// The coverage of what is loaded; `counts` are those of the whole version.
-    pub fn coverage(&self, counts: &Counts) -> Coverage {
+    /// Returns the coverage of the imported files. `counts` are those of the whole new version.
+    pub fn coverage(&self, counts: &AreaCounts) -> Coverage {
         match self {
-            Scope::Everywhere(origin) => Coverage::Everywhere(origin.source(counts.values().sum())),
+            Scope::Everywhere(origin) => Coverage::Everywhere(origin.to_source(counts.values().sum())),
             Scope::Areas(areas) => {
                 let numbers = |area: &Area| counts.get(area).copied().unwrap_or(0);
-                Coverage::Areas(areas.iter().map(|(area, origin)| (*area, origin.source(numbers(area)))).collect())
+                Coverage::Areas(areas.iter().map(|(area, origin)| (*area, origin.to_source(numbers(area)))).collect())
             }
         }
     }
 
-    /// The lists, for the report.
-    pub fn files(&self, lists: &Lists) -> Vec<v1::ImportedFile> {
+    /// Describes each list for the import result.
+    pub fn imported_files(&self, lists: &ParsedLists) -> Vec<v1::ImportedFile> {
         let mut files = Vec::new();
         for file in &lists.files {
             for list in &file.lists {
-                let mine = |origin: &Origin| origin.files.iter().any(|(name, _)| *name == file.name);
+                let includes_file = |origin: &Origin| origin.files.iter().any(|(name, _)| *name == file.name);
                 let (covers, list_date) = match self {
                     Scope::Everywhere(origin) => (Vec::new(), Some(origin.list_date)),
                     Scope::Areas(areas) => {
-                        let own = &list.declared.areas;
+                        let declared = &list.declared.areas;
                         let parts: Vec<_> = areas
                             .iter()
-                            .filter(|(area, origin)| mine(origin) && (own.is_empty() || own.contains(area)))
+                            .filter(|(area, origin)| {
+                                includes_file(origin) && (declared.is_empty() || declared.contains(area))
+                            })
                             .collect();
                         let oldest = parts.iter().map(|(_, origin)| origin.list_date).min();
                         (parts.iter().map(|(area, _)| area.to_string()).collect(), oldest)
@@ -175,39 +177,40 @@ impl Scope {
     }
 }
 
-/// A note about numbers of other places in a list of everything. They stay listed: people keep their number when they move.
-fn elsewhere(place: Place, lists: &Lists) -> Option<Diagnostic> {
+/// Returns a note if a list that covers all areas has numbers outside the jurisdiction. They stay listed, because
+/// people keep their number when they move.
+fn outside_jurisdiction_note(jurisdiction: Jurisdiction, lists: &ParsedLists) -> Option<Diagnostic> {
     let Entries::Full(blocks) = &lists.entries else {
         return None;
     };
-    let mut counts = areas::of(blocks);
-    counts.retain(|area, _| place.excludes(*area));
+    let mut counts = areas::count_by_area(blocks);
+    counts.retain(|area, _| jurisdiction.excludes(*area));
     let numbers: u64 = counts.values().sum();
-    let named: Vec<String> = counts.keys().take(NAMED).map(Area::to_string).collect();
-    let more = if counts.len() > NAMED { ", ..." } else { "" };
+    let shown: Vec<String> = counts.keys().take(MAX_LISTED_AREAS).map(Area::to_string).collect();
+    let more = if counts.len() > MAX_LISTED_AREAS { ", ..." } else { "" };
     (numbers > 0).then(|| {
         reason!("numbers_outside_jurisdiction", count = numbers).message(format!(
-            "{numbers} of the numbers are outside {place} ({}{more}): they are listed, but this list makes no \
+            "{numbers} of the numbers are outside {jurisdiction} ({}{more}): they are listed, but this list makes no \
              other number there CLEAR",
-            named.join(", ")
+            shown.join(", ")
         ))
     })
 }
 
-/// The areas that a list is for: its own, or those that the operator names.
-fn declared<'a>(declaration: &'a Declaration, list: &'a FileSummary) -> &'a BTreeSet<Area> {
+/// Returns the areas that a list declares, or else those that the operator declared.
+fn declared_areas<'a>(declaration: &'a Declaration, list: &'a FileSummary) -> &'a BTreeSet<Area> {
     if list.declared.areas.is_empty() { &declaration.covers } else { &list.declared.areas }
 }
 
-/// Whether the lists are all there is. Never because of one of several.
-fn speak_for_everything(
+/// Returns whether the lists cover all areas. One list without declared areas never widens the coverage of the others.
+fn covers_everything(
     declaration: &Declaration,
-    lists: &Lists,
+    lists: &ParsedLists,
     must_declare: bool,
     notes: &mut Vec<Diagnostic>,
 ) -> Result<bool, Error> {
-    let all = || lists.files.iter().flat_map(|file| &file.lists);
-    let partial = all().find(|list| !list.declared.areas.is_empty());
+    let all_lists = || lists.files.iter().flat_map(|file| &file.lists);
+    let partial = all_lists().find(|list| !list.declared.areas.is_empty());
     if declaration.everywhere {
         return match partial {
             None => Ok(true),
@@ -217,20 +220,20 @@ fn speak_for_everything(
             )))),
         };
     }
-    let Some(silent) = all().find(|list| declared(declaration, list).is_empty()) else {
+    let Some(undeclared) = all_lists().find(|list| declared_areas(declaration, list).is_empty()) else {
         return Ok(false);
     };
     if must_declare || lists.kind() == ListKind::Changes {
-        return Err(Error::Coverage(reason!("coverage_missing", file = silent.name).message(format!(
+        return Err(Error::Coverage(reason!("coverage_missing", file = undeclared.name).message(format!(
             "{}: cannot determine which area codes the file covers from its name or XML tags; specify them, or \
              that it covers all of them",
-            silent.name
+            undeclared.name
         ))));
     }
     if let Some(partial) = partial {
-        return Err(Error::Coverage(reason!("area_codes_required", file = silent.name).message(format!(
+        return Err(Error::Coverage(reason!("area_codes_required", file = undeclared.name).message(format!(
             "{} declares its area codes, but {} does not: specify the area codes, or import the files separately",
-            partial.name, silent.name
+            partial.name, undeclared.name
         ))));
     }
     notes.push(
@@ -243,16 +246,16 @@ fn speak_for_everything(
 // === impl Origin ===
 
 impl Origin {
-    fn of(list_date: Date, file: &ReadFile) -> Self {
+    fn new(list_date: Date, file: &ParsedFile) -> Self {
         Self { list_date, files: vec![(file.name.clone(), file.sha256)] }
     }
 
-    /// Several lists speak for one part together; `date` makes one date of two.
-    fn join(into: &mut Option<Origin>, other: &Origin, date: fn(Date, Date) -> Date) {
+    /// Merges `other` into `into`, combining their dates with `merge_dates`.
+    fn merge(into: &mut Option<Origin>, other: &Origin, merge_dates: fn(Date, Date) -> Date) {
         match into {
             None => *into = Some(other.clone()),
             Some(origin) => {
-                origin.list_date = date(origin.list_date, other.list_date);
+                origin.list_date = merge_dates(origin.list_date, other.list_date);
                 for file in &other.files {
                     if !origin.files.contains(file) {
                         origin.files.push(file.clone());
@@ -262,19 +265,19 @@ impl Origin {
         }
     }
 
-    /// As evidence. Of several files it names all, and its hash is that of their hashes in this order.
-    fn source(&self, numbers: u64) -> Source {
+    /// Builds the evidence for verdicts. For several files, it joins their names and hashes their hashes in order.
+    fn to_source(&self, numbers: u64) -> Source {
         let (file, sha256) = match &self.files[..] {
             [(name, sha256)] => (name.clone(), *sha256),
             files => {
                 let mut names = String::new();
                 let mut hash = Sha256::new();
-                for (at, (name, sha256)) in files.iter().enumerate() {
+                for (index, (name, sha256)) in files.iter().enumerate() {
                     hash.update(sha256);
-                    if names.len() + name.len() > MAX_NAMES {
+                    if names.len() + name.len() > MAX_FILE_NAMES_BYTES {
                         continue;
                     }
-                    let separator = if at == 0 { "" } else { "; " };
+                    let separator = if index == 0 { "" } else { "; " };
                     write!(names, "{separator}{name}").expect("writing to a String succeeds");
                 }
                 (names, hash.finalize().into())

@@ -1,14 +1,14 @@
-//! Writes a load's pieces to the shards' logs, and seals them.
+//! Writes an import's batches to the shards' Raft logs, and seals the version (marks it complete).
 //!
-//! One piece at a time in each shard, a few shards at a time, and a pause after each: an opt-out
-//! for the same shard waits behind one entry at most, and a load never takes all of a disk.
+//! Writes go to a few shards concurrently, one batch at a time per shard, with a pause after each. An opt-out for the
+//! same shard therefore waits behind at most one entry, and an import never saturates a disk.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use dnc_cluster::SharedCluster;
 use dnc_core::area::Area;
-use dnc_core::command::{Changed, Run, Seal, ShardCommand, ShardReply};
+use dnc_core::command::{BlockRun, DiffCounts, SealSummary, ShardCommand, ShardReply};
 use dnc_core::ids::ShardId;
 use dnc_planted::Bug;
 use dnc_proto::v1::ImportPhase;
@@ -16,161 +16,160 @@ use futures::{FutureExt, StreamExt, TryStreamExt};
 use tokio::time::Instant;
 
 use super::Progress;
-use super::amend::Edits;
+use super::edit_plan::EditBatch;
 use super::error::Error;
-use super::plan::Plan;
+use super::plan::StagingPlan;
 use super::version::StagingVersion;
 use crate::import::ImportOptions;
 
-/// After a piece a shard is left alone for this part of the time that the piece took.
-const PAUSE_PART: u32 = 4;
-/// The longest such pause.
+/// The pause after a batch is the batch's write time divided by this.
+const PAUSE_DIVISOR: u32 = 4;
 const MAX_PAUSE: Duration = Duration::from_millis(100);
 
-/// What staging a load needs.
-pub struct Stage<'a> {
-    /// Where to.
+/// Writes one version to the shards.
+pub struct Stager<'a> {
+    /// The cluster to write to.
     pub cluster: &'a SharedCluster,
-    /// Which version.
-    pub loading: &'a StagingVersion,
-    /// Limits.
+    /// The version being written.
+    pub staging: &'a StagingVersion,
+    /// The concurrency limit and write timeout.
     pub options: &'a ImportOptions,
-    /// Whom to tell.
+    /// Reports progress to the client.
     pub progress: &'a Progress,
 }
 
-/// A part of a load that is one entry of a shard's log.
-pub trait Piece: Clone + Send + Sync {
-    /// The entry.
-    fn command(&self, loading: &StagingVersion) -> ShardCommand;
+/// The part of an import that is written as one entry of a shard's log.
+pub trait StagingBatch: Clone + Send + Sync {
+    /// Builds the command that writes this batch.
+    fn command(&self, staging: &StagingVersion) -> ShardCommand;
 
-    /// What it changed, if the reply says so.
-    fn sum(&self, reply: ShardReply) -> Option<Sum>;
+    /// Extracts the change counts from the shard's reply. Returns `None` if the reply does not match the batch.
+    fn diff(&self, reply: ShardReply) -> Option<StagedDiff>;
 }
 
-/// What pieces changed against the version before.
+/// Counts of the numbers that staged batches changed, relative to the parent version.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Sum {
-    /// All of them.
-    pub changed: Changed,
-    /// Those of one area, as far as they are known apart: a run of a list that covers everything can span areas.
-    pub by_area: BTreeMap<Area, Changed>,
+pub struct StagedDiff {
+    /// The counts across all areas.
+    pub total: DiffCounts,
+    /// The counts per area. Omits runs that span areas, which occur in lists that cover everything.
+    pub by_area: BTreeMap<Area, DiffCounts>,
 }
 
 /// A version that is complete on all shards.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Staged {
-    /// What the load changed against the version before.
-    pub sum: Sum,
-    /// Numbers in the version.
+pub struct StagedVersion {
+    /// The changes relative to the parent version.
+    pub diff: StagedDiff,
+    /// How many numbers the version lists.
     pub numbers: u64,
     /// Wrapping sum of the shards' checksums.
     pub checksum: u64,
 }
 
-// === impl Staged ===
+// === impl StagedVersion ===
 
-impl Staged {
-    /// What the shards say together.
-    pub fn new(sum: Sum, seals: &[Seal]) -> Self {
+impl StagedVersion {
+    /// Totals the counts and checksums that the shards reported.
+    pub fn new(sum: StagedDiff, seals: &[SealSummary]) -> Self {
         Self {
-            sum,
+            diff: sum,
             numbers: seals.iter().map(|seal| seal.numbers).sum(),
             checksum: seals.iter().fold(0, |sum, seal| sum.wrapping_add(seal.checksum)),
         }
     }
 
-    /// Refuses a version that holds another number of numbers than the lists make.
-    pub fn check(&self, expected: u64) -> Result<(), Error> {
+    /// Fails if the shards' count of numbers differs from `expected`, which is computed from the files.
+    pub fn verify_count(&self, expected: u64) -> Result<(), Error> {
         if self.numbers == expected || dnc_planted::is(Bug::ActivateUnsealed) {
             return Ok(());
         }
-        Err(Error::WrongSum { found: self.numbers, expected })
+        Err(Error::CountMismatch { actual: self.numbers, expected })
     }
 }
 
-// === impl Sum ===
+// === impl StagedDiff ===
 
-impl Sum {
-    fn add(&mut self, area: Option<Area>, changed: Changed) {
-        self.changed += changed;
+impl StagedDiff {
+    fn record(&mut self, area: Option<Area>, counts: DiffCounts) {
+        self.total += counts;
         if let Some(area) = area {
-            *self.by_area.entry(area).or_default() += changed;
+            *self.by_area.entry(area).or_default() += counts;
         }
     }
 
-    fn add_all(&mut self, other: Sum) {
-        self.changed += other.changed;
-        for (area, changed) in other.by_area {
-            *self.by_area.entry(area).or_default() += changed;
+    fn merge(&mut self, other: StagedDiff) {
+        self.total += other.total;
+        for (area, counts) in other.by_area {
+            *self.by_area.entry(area).or_default() += counts;
         }
     }
 }
 
-// === impl Piece ===
+// === impl StagingBatch ===
 
-impl Piece for Run {
-    fn command(&self, loading: &StagingVersion) -> ShardCommand {
+impl StagingBatch for BlockRun {
+    fn command(&self, staging: &StagingVersion) -> ShardCommand {
         ShardCommand::Stage {
-            registry: loading.registry,
-            version: loading.version,
-            ancestry: loading.ancestry.clone(),
+            registry: staging.registry,
+            version: staging.version,
+            ancestry: staging.ancestry.clone(),
             run: self.clone(),
         }
     }
 
-    fn sum(&self, reply: ShardReply) -> Option<Sum> {
+    fn diff(&self, reply: ShardReply) -> Option<StagedDiff> {
         match reply {
-            ShardReply::Staged(changed) => {
-                let mut sum = Sum::default();
-                sum.add(self.first.area().filter(|area| self.last.area() == Some(*area)), changed);
-                Some(sum)
+            ShardReply::Staged(counts) => {
+                let mut diff = StagedDiff::default();
+                diff.record(self.first.area().filter(|area| self.last.area() == Some(*area)), counts);
+                Some(diff)
             }
             _ => None,
         }
     }
 }
 
-impl Piece for Edits {
-    fn command(&self, loading: &StagingVersion) -> ShardCommand {
+impl StagingBatch for EditBatch {
+    fn command(&self, staging: &StagingVersion) -> ShardCommand {
         ShardCommand::Amend {
-            registry: loading.registry,
-            version: loading.version,
-            ancestry: loading.ancestry.clone(),
+            registry: staging.registry,
+            version: staging.version,
+            ancestry: staging.ancestry.clone(),
             edits: self.clone(),
         }
     }
 
-    fn sum(&self, reply: ShardReply) -> Option<Sum> {
-        let ShardReply::Amended(each) = reply else { return None };
-        if each.len() != self.len() {
+    fn diff(&self, reply: ShardReply) -> Option<StagedDiff> {
+        let ShardReply::Amended(per_edit) = reply else { return None };
+        if per_edit.len() != self.len() {
             return None;
         }
-        let mut sum = Sum::default();
-        self.iter().zip(each).for_each(|(edit, changed)| sum.add(edit.block.area(), changed));
-        Some(sum)
+        let mut diff = StagedDiff::default();
+        self.iter().zip(per_edit).for_each(|(edit, counts)| diff.record(edit.block.area(), counts));
+        Some(diff)
     }
 }
 
-// === impl Stage ===
+// === impl Stager ===
 
-impl Stage<'_> {
-    /// Writes all pieces.
-    pub async fn write<P: Piece>(&self, plan: &Plan<P>) -> Result<Sum, Error> {
-        self.progress.phase(ImportPhase::Staging, plan.pieces() as u64);
-        let mut sum = Sum::default();
+impl Stager<'_> {
+    /// Writes all batches and totals their change counts.
+    pub async fn write<P: StagingBatch>(&self, plan: &StagingPlan<P>) -> Result<StagedDiff, Error> {
+        self.progress.start_phase(ImportPhase::Staging, plan.batch_count() as u64);
+        let mut diff = StagedDiff::default();
         let mut shards = futures::stream::iter(plan.shards())
-            .map(|shard| self.write_shard(shard, plan.of(shard)).boxed())
+            .map(|shard| self.write_shard(shard, plan.batches(shard)).boxed())
             .buffer_unordered(self.options.shards_at_once);
-        while let Some(of_shard) = shards.try_next().await? {
-            sum.add_all(of_shard);
+        while let Some(shard_diff) = shards.try_next().await? {
+            diff.merge(shard_diff);
         }
-        Ok(sum)
+        Ok(diff)
     }
 
-    /// Seals every shard; one seal for each, in their order.
-    pub async fn seal(&self, shards: u32) -> Result<Vec<Seal>, Error> {
-        self.progress.phase(ImportPhase::Sealing, shards.into());
+    /// Seals the version on every shard. Returns the summaries in shard order.
+    pub async fn seal(&self, shards: u32) -> Result<Vec<SealSummary>, Error> {
+        self.progress.start_phase(ImportPhase::Sealing, shards.into());
         let shards = if dnc_planted::is(Bug::ActivateUnsealed) { shards / 2 } else { shards };
         futures::stream::iter((0..shards).map(ShardId))
             .map(|shard| self.seal_shard(shard).boxed())
@@ -179,33 +178,33 @@ impl Stage<'_> {
             .await
     }
 
-    async fn write_shard<P: Piece>(&self, shard: ShardId, pieces: &[P]) -> Result<Sum, Error> {
-        let mut sum = Sum::default();
-        for piece in pieces {
+    async fn write_shard<P: StagingBatch>(&self, shard: ShardId, batches: &[P]) -> Result<StagedDiff, Error> {
+        let mut diff = StagedDiff::default();
+        for batch in batches {
             let started = Instant::now();
-            let command = piece.command(self.loading);
+            let command = batch.command(self.staging);
             match self.cluster.write(shard, &command, self.deadline()).await? {
-                ShardReply::Refused(why) => return Err(Error::ShardRefused { shard, why }),
-                reply => sum.add_all(piece.sum(reply).ok_or(Error::Unexpected)?),
+                ShardReply::Refused(cause) => return Err(Error::ShardRejected { shard, cause }),
+                reply => diff.merge(batch.diff(reply).ok_or(Error::Unexpected)?),
             }
             self.progress.advance(1);
-            let pause = (started.elapsed() / PAUSE_PART).min(MAX_PAUSE);
+            let pause = (started.elapsed() / PAUSE_DIVISOR).min(MAX_PAUSE);
             tokio::time::sleep(pause).await;
         }
-        Ok(sum)
+        Ok(diff)
     }
 
-    async fn seal_shard(&self, shard: ShardId) -> Result<Seal, Error> {
+    async fn seal_shard(&self, shard: ShardId) -> Result<SealSummary, Error> {
         let command = ShardCommand::Seal {
-            registry: self.loading.registry,
-            version: self.loading.version,
-            ancestry: self.loading.ancestry.clone(),
+            registry: self.staging.registry,
+            version: self.staging.version,
+            ancestry: self.staging.ancestry.clone(),
         };
         let reply = self.cluster.write(shard, &command, self.deadline()).await?;
         self.progress.advance(1);
         match reply {
             ShardReply::Sealed(seal) => Ok(seal),
-            ShardReply::Refused(why) => Err(Error::ShardRefused { shard, why }),
+            ShardReply::Refused(cause) => Err(Error::ShardRejected { shard, cause }),
             _ => Err(Error::Unexpected),
         }
     }
@@ -218,36 +217,36 @@ impl Stage<'_> {
 #[cfg(test)]
 mod tests {
     use dnc_core::block::{Block, BlockId};
-    use dnc_core::command::Edit;
+    use dnc_core::command::BlockEdit;
 
     use super::*;
 
-    fn changed(added: u64) -> Changed {
-        Changed { added, dropped: 0, unchanged: 1 }
+    fn diff_counts(added: u64) -> DiffCounts {
+        DiffCounts { added, dropped: 0, unchanged: 1 }
     }
 
     #[test]
-    fn what_a_run_changed_is_counted_for_its_area_if_it_spans_no_other() {
-        let run = |first, last| Run { first: BlockId(first), last: BlockId(last), blocks: Vec::new() };
-        let sum = |run: Run| run.sum(ShardReply::Staged(changed(7))).expect("a count");
-        let area: Area = "201".parse().expect("an area");
-        assert_eq!(sum(run(1_201_000, 1_201_999)).by_area, BTreeMap::from([(area, changed(7))]));
-        let all = sum(run(0, u64::MAX));
-        assert_eq!((all.by_area.len(), all.changed), (0, changed(7)));
+    fn run_is_counted_per_area_only_within_one_area() {
+        let run = |first, last| BlockRun { first: BlockId(first), last: BlockId(last), blocks: Vec::new() };
+        let diff = |run: BlockRun| run.diff(ShardReply::Staged(diff_counts(7))).expect("matching reply");
+        let area: Area = "201".parse().expect("valid area code");
+        assert_eq!(diff(run(1_201_000, 1_201_999)).by_area, BTreeMap::from([(area, diff_counts(7))]));
+        let all = diff(run(0, u64::MAX));
+        assert_eq!((all.by_area.len(), all.total), (0, diff_counts(7)));
     }
 
     #[test]
-    fn what_edits_changed_is_counted_for_the_area_of_each() {
-        let edit = |block| Edit { block: BlockId(block), add: Block::default(), drop: Block::default() };
-        let edits: Edits = [1_201_555, 1_818_100, 1_818_101].map(edit).to_vec();
-        let reply = |counts: &[u64]| ShardReply::Amended(counts.iter().copied().map(changed).collect());
-        let sum = edits.sum(reply(&[1, 10, 100])).expect("a count for each");
-        let area = |text: &str| text.parse::<Area>().expect("an area");
-        let of_818 = Changed { added: 110, dropped: 0, unchanged: 2 };
-        assert_eq!(sum.by_area, BTreeMap::from([(area("201"), changed(1)), (area("818"), of_818)]));
-        assert_eq!(sum.changed, Changed { added: 111, dropped: 0, unchanged: 3 });
-        // Counts that are not those of these edits are none.
-        assert_eq!(edits.sum(reply(&[1, 10])), None);
-        assert_eq!(edits.sum(ShardReply::Staged(changed(1))), None);
+    fn edits_are_counted_per_area() {
+        let edit = |block| BlockEdit { block: BlockId(block), add: Block::default(), drop: Block::default() };
+        let edits: EditBatch = [1_201_555, 1_818_100, 1_818_101].map(edit).to_vec();
+        let reply = |counts: &[u64]| ShardReply::Amended(counts.iter().copied().map(diff_counts).collect());
+        let diff = edits.diff(reply(&[1, 10, 100])).expect("one count per edit");
+        let area = |text: &str| text.parse::<Area>().expect("valid area code");
+        let counts_818 = DiffCounts { added: 110, dropped: 0, unchanged: 2 };
+        assert_eq!(diff.by_area, BTreeMap::from([(area("201"), diff_counts(1)), (area("818"), counts_818)]));
+        assert_eq!(diff.total, DiffCounts { added: 111, dropped: 0, unchanged: 3 });
+        // A reply of the wrong length or type is rejected.
+        assert_eq!(edits.diff(reply(&[1, 10])), None);
+        assert_eq!(edits.diff(ShardReply::Staged(diff_counts(1))), None);
     }
 }

@@ -1,10 +1,10 @@
-//! A version's life in the catalog, as far as its loader drives it: begun, made active, or given up.
+//! The catalog changes that an import makes to its list version: start, seal, activate and discard.
 
 use std::time::Duration;
 
 use dnc_clock::now_ms;
-use dnc_cluster::{SharedCluster, WriteError, can_answer};
-use dnc_core::catalog::{Change, Decision, Refusal};
+use dnc_cluster::{SharedCluster, WriteError, can_serve};
+use dnc_core::catalog::{CatalogRejection, Change, Decision};
 use dnc_core::command::ShardCommand;
 use dnc_core::ids::{RegistryId, ShardId, VersionId};
 use dnc_core::registry::{Content, Coverage, Registry, Version, VersionState};
@@ -16,101 +16,100 @@ use tracing::{info, warn};
 use super::error::Error;
 use crate::import::ImportOptions;
 
-/// Time for the meta group to decide.
-pub const PROPOSE: Duration = Duration::from_secs(10);
-/// Time for this router to hear of a decision.
-pub const HEAR: Duration = Duration::from_secs(10);
-/// Time for the barrier to reach all shards.
-const BARRIER: Duration = Duration::from_secs(30);
-/// Time for the shards to be told that a version was given up.
-const DROP: Duration = Duration::from_secs(10);
-/// Shards that are told at a time.
-const DROPS_AT_ONCE: usize = 8;
-/// How often a version is asked for: the answer that says that it was begun can get lost.
-const BEGIN_ATTEMPTS: usize = 3;
-/// How much longer than a load may take a version is left alone: routers' clocks differ.
-const GRACE_MS: u64 = 5 * 60 * 1_000;
+/// The timeout for a proposal to the meta group.
+pub const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long to wait for this router's catalog to include a committed change.
+pub const CATALOG_WAIT_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long all shards may take to apply the barrier entry that announces an activation.
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(30);
+/// The timeout for dropping a discarded version from all shards.
+const DROP_TIMEOUT: Duration = Duration::from_secs(10);
+const MAX_CONCURRENT_DROPS: usize = 8;
+/// Starting a version is retried because the response can be lost.
+const MAX_START_ATTEMPTS: usize = 3;
+/// Added to the staging time limit before a version counts as abandoned, because routers' clocks differ.
+const CLOCK_SKEW_GRACE_MS: u64 = 5 * 60 * 1_000;
 
-/// A version being loaded.
+/// A version that an import is writing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StagingVersion {
-    /// Of which registry.
+    /// The registry that the version belongs to.
     pub registry: RegistryId,
-    /// Which version.
+    /// The ID that the catalog assigned.
     pub version: VersionId,
-    /// The versions that it is made from, newest first.
+    /// The versions that this one is based on, parent first.
     pub ancestry: Vec<VersionId>,
-    /// What the version that it is made from holds.
+    /// The parent version's content, if there is a parent.
     pub parent: Option<Content>,
-    /// Names the load.
-    pub load: u128,
+    /// The unique ID of the import.
+    pub import_id: u128,
 }
 
 // === impl StagingVersion ===
 
 impl StagingVersion {
-    /// Begins a version of a registry, made from its active one.
-    pub async fn begin(
+    /// Starts a new version whose parent is the registry's active version.
+    pub async fn start(
         cluster: &SharedCluster,
         registry: &Registry,
-        load: u128,
+        import_id: u128,
         options: &ImportOptions,
     ) -> Result<Self, Error> {
-        // Without shards a list would be complete, and made active, with nothing of it anywhere.
-        if !can_answer(&cluster.known().catalog) {
+        // Without shards, a list would be sealed and activated without being stored anywhere.
+        if !can_serve(&cluster.snapshot().catalog) {
             return Err(WriteError::NotPlaced.into());
         }
         // An import that is still running would have timed out by now.
-        let age_ms = options.stage_s * 1_000 + GRACE_MS;
-        discard_abandoned(cluster, registry, |version| version.begun_ms.saturating_add(age_ms) < now_ms()).await;
-        let (version, parent, revision) = match ask_for_version(cluster, registry.id, load).await {
-            Err(Error::Refused(Refusal::Full(_))) => {
+        let max_age_ms = options.stage_s * 1_000 + CLOCK_SKEW_GRACE_MS;
+        discard_abandoned(cluster, registry, |version| version.begun_ms.saturating_add(max_age_ms) < now_ms()).await;
+        let (version, parent, revision) = match create_version(cluster, registry.id, import_id).await {
+            Err(Error::Rejected(CatalogRejection::Full(_))) => {
                 // An import cannot activate a version whose parent is no longer active.
                 discard_abandoned(cluster, registry, |version| version.parent() != registry.active).await;
-                ask_for_version(cluster, registry.id, load).await?
+                create_version(cluster, registry.id, import_id).await?
             }
-            begun => begun?,
+            result => result?,
         };
-        let mut loading = Self { registry: registry.id, version, ancestry: Vec::new(), parent: None, load };
-        // What it is made from may have become active a moment ago, and this router must know it to go on.
-        let heard = cluster.wait_for(HEAR, |c| c.revision >= revision).await;
-        let described = heard.ok().and_then(|known| {
-            let registry = known.catalog.registries.get(&registry.id)?;
+        let mut staging = Self { registry: registry.id, version, ancestry: Vec::new(), parent: None, import_id };
+        // The parent may have just been activated, and this router needs its content to continue.
+        let caught_up = cluster.wait_for(CATALOG_WAIT_TIMEOUT, |c| c.revision >= revision).await;
+        let lineage = caught_up.ok().and_then(|snapshot| {
+            let registry = snapshot.catalog.registries.get(&registry.id)?;
             let Some(parent) = parent else {
                 return Some((Vec::new(), None));
             };
-            let made_from = registry.versions.get(&parent)?;
-            Some((made_from.line(), Some(made_from.content()?.clone())))
+            let parent_version = registry.versions.get(&parent)?;
+            Some((parent_version.lineage(), Some(parent_version.content()?.clone())))
         });
-        let Some((ancestry, parent)) = described else {
-            loading.give_up(cluster).await;
-            return Err(Error::NoDecision);
+        let Some((ancestry, parent)) = lineage else {
+            staging.abort(cluster).await;
+            return Err(Error::MetaUnavailable);
         };
-        loading.ancestry = ancestry;
-        loading.parent = parent;
-        info!(registry = %loading.registry, version = %loading.version, "version started");
-        Ok(loading)
+        staging.ancestry = ancestry;
+        staging.parent = parent;
+        info!(registry = %staging.registry, version = %staging.version, "version started");
+        Ok(staging)
     }
 
-    /// What the version that it is made from covers.
+    /// Returns the parent version's coverage, if there is a parent.
     pub fn parent_coverage(&self) -> Option<&Coverage> {
         self.parent.as_ref().map(|content| &content.coverage)
     }
 
-    /// Says that the version is complete. It answers no check yet.
+    /// Marks the version as complete in the catalog, without activating it. Discards it on failure.
     pub async fn seal(&self, cluster: &SharedCluster, content: Content) -> Result<(), Error> {
         let change = Change::SealVersion { registry: self.registry, version: self.version, content };
-        let sealed = match cluster.propose(&change, PROPOSE).await {
+        let result = match cluster.propose(&change, PROPOSE_TIMEOUT).await {
             Ok(Decision::Done { .. }) => return Ok(()),
-            Ok(Decision::Refused(why)) => Err(Error::Refused(why)),
+            Ok(Decision::Refused(error)) => Err(Error::Rejected(error)),
             Ok(_) => Err(Error::Unexpected),
-            Err(_) => Err(Error::NoDecision),
+            Err(_) => Err(Error::MetaUnavailable),
         };
-        self.give_up(cluster).await;
-        sealed
+        self.abort(cluster).await;
+        result
     }
 
-    /// Makes the version the one that answers checks, everywhere. The revision since which it does.
+    /// Activates the version across the cluster. Returns the catalog revision from which it is active.
     pub async fn activate(&self, cluster: &SharedCluster) -> Result<u64, Error> {
         let change = Change::Activate {
             registry: self.registry,
@@ -118,52 +117,52 @@ impl StagingVersion {
             from: self.ancestry.first().copied(),
             now_ms: now_ms(),
         };
-        let decided = match cluster.propose(&change, PROPOSE).await {
+        let result = match cluster.propose(&change, PROPOSE_TIMEOUT).await {
             Ok(Decision::Done { revision }) => Ok(revision),
-            Ok(Decision::Refused(why)) => Err(Error::Refused(why)),
+            Ok(Decision::Refused(error)) => Err(Error::Rejected(error)),
             Ok(_) => Err(Error::Unexpected),
-            Err(ProposeError::Rejected(_)) => Err(Error::NoDecision),
-            Err(ProposeError::TimedOut { .. }) => return self.settle(cluster).await,
+            Err(ProposeError::Rejected(_)) => Err(Error::MetaUnavailable),
+            Err(ProposeError::TimedOut { .. }) => return self.resolve_activation(cluster).await,
         };
-        match decided {
-            Ok(revision) => tell(cluster, self.version, revision).await,
-            Err(why) => {
-                self.give_up(cluster).await;
-                Err(why)
+        match result {
+            Ok(revision) => propagate(cluster, self.version, revision).await,
+            Err(error) => {
+                self.abort(cluster).await;
+                Err(error)
             }
         }
     }
 
-    /// Gives the version up, as far as that is possible now; nothing depends on it.
-    pub async fn give_up(&self, cluster: &SharedCluster) {
-        let change = self.discard();
-        match cluster.propose(&change, PROPOSE).await {
+    /// Discards the version. This is best effort, because correctness does not depend on it.
+    pub async fn abort(&self, cluster: &SharedCluster) {
+        let change = self.discard_change();
+        match cluster.propose(&change, PROPOSE_TIMEOUT).await {
             Ok(Decision::Done { .. }) => {}
             Ok(decision) => warn!(version = %self.version, ?decision, "failed to discard version"),
             Err(error) => warn!(version = %self.version, %error, "failed to discard version"),
         }
-        drop_everywhere(cluster, self.registry, self.version).await;
+        drop_from_shards(cluster, self.registry, self.version).await;
     }
 
-    /// Finds out whether a version became active whose activation was not answered.
+    /// Determines the outcome of an activation proposal that timed out.
     ///
-    /// To give it up settles it either way: a version that was given up can no longer become
-    /// active, and one that is active cannot be given up.
-    async fn settle(&self, cluster: &SharedCluster) -> Result<u64, Error> {
-        match cluster.propose(&self.discard(), PROPOSE).await {
+    /// Proposing a discard resolves it either way: a discarded version can no longer be activated, and an active one
+    /// cannot be discarded.
+    async fn resolve_activation(&self, cluster: &SharedCluster) -> Result<u64, Error> {
+        match cluster.propose(&self.discard_change(), PROPOSE_TIMEOUT).await {
             Ok(Decision::Done { .. }) => {
-                drop_everywhere(cluster, self.registry, self.version).await;
-                Err(Error::NoDecision)
+                drop_from_shards(cluster, self.registry, self.version).await;
+                Err(Error::MetaUnavailable)
             }
-            Ok(Decision::Refused(Refusal::IsActive)) => {
-                let heard = cluster
-                    .wait_for(HEAR, |catalog| {
+            Ok(Decision::Refused(CatalogRejection::IsActive)) => {
+                let caught_up = cluster
+                    .wait_for(CATALOG_WAIT_TIMEOUT, |catalog| {
                         let registry = catalog.registries.get(&self.registry);
                         registry.is_some_and(|r| [r.active, r.previous].contains(&Some(self.version)))
                     })
                     .await;
-                match heard {
-                    Ok(known) => tell(cluster, self.version, known.catalog.view_revision).await,
+                match caught_up {
+                    Ok(snapshot) => propagate(cluster, self.version, snapshot.catalog.view_revision).await,
                     Err(_) => Err(Error::ActivationUnknown(self.version)),
                 }
             }
@@ -171,49 +170,55 @@ impl StagingVersion {
         }
     }
 
-    fn discard(&self) -> Change {
+    fn discard_change(&self) -> Change {
         Change::Discard { registry: self.registry, version: self.version }
     }
 }
 
-/// Makes sure that no check is answered from the version before from here on.
-pub async fn tell(cluster: &SharedCluster, version: VersionId, revision: u64) -> Result<u64, Error> {
-    let not_told = |why: String| Error::NotTold { version, revision, why };
-    cluster.wait_for(HEAR, |catalog| catalog.revision >= revision).await.map_err(|why| not_told(why.to_string()))?;
-    cluster.barrier(revision, Instant::now() + BARRIER).await.map_err(|why| not_told(why.to_string()))?;
+/// Waits until this router and all shards know `revision`, so that no later check uses the previous version.
+pub async fn propagate(cluster: &SharedCluster, version: VersionId, revision: u64) -> Result<u64, Error> {
+    let not_propagated = |cause: String| Error::NotPropagated { version, revision, cause };
+    cluster
+        .wait_for(CATALOG_WAIT_TIMEOUT, |catalog| catalog.revision >= revision)
+        .await
+        .map_err(|cause| not_propagated(cause.to_string()))?;
+    cluster
+        .barrier(revision, Instant::now() + BARRIER_TIMEOUT)
+        .await
+        .map_err(|cause| not_propagated(cause.to_string()))?;
     Ok(revision)
 }
 
-/// Nobody waits for this version to become active any more: nodes need not keep it in memory.
-pub async fn let_go(cluster: &SharedCluster, registry: RegistryId, version: VersionId) {
-    let change = Change::Summon { registry, version: None };
-    let known = cluster.known();
-    let other = known.catalog.registries.get(&registry).and_then(|r| r.summoned).filter(|id| *id != version);
+/// Lets the nodes evict a version that no longer awaits activation. Does nothing if another version is preloaded.
+pub async fn cancel_preload(cluster: &SharedCluster, registry: RegistryId, version: VersionId) {
+    let change = Change::Preload { registry, version: None };
+    let snapshot = cluster.snapshot();
+    let other = snapshot.catalog.registries.get(&registry).and_then(|r| r.preloading).filter(|id| *id != version);
     if other.is_some() {
         return;
     }
-    if let Err(error) = cluster.propose(&change, PROPOSE).await {
+    if let Err(error) = cluster.propose(&change, PROPOSE_TIMEOUT).await {
         warn!(%version, %error, "failed to unload version");
     }
 }
 
-/// Asks for a version to load into. If the answer does not come, asking again under the same name finds the version
-/// that was begun, so that none is left behind.
-async fn ask_for_version(
+/// Creates a version, and returns its ID, its parent and the catalog revision. A retry with the same import ID returns
+/// the same version, so a lost response leaves no orphan.
+async fn create_version(
     cluster: &SharedCluster,
     registry: RegistryId,
-    load: u128,
+    import_id: u128,
 ) -> Result<(VersionId, Option<VersionId>, u64), Error> {
-    let change = Change::BeginVersion { registry, load, now_ms: now_ms() };
-    for _ in 0..BEGIN_ATTEMPTS {
-        match cluster.propose(&change, PROPOSE).await {
+    let change = Change::BeginVersion { registry, load: import_id, now_ms: now_ms() };
+    for _ in 0..MAX_START_ATTEMPTS {
+        match cluster.propose(&change, PROPOSE_TIMEOUT).await {
             Ok(Decision::Version { id, parent, revision }) => return Ok((id, parent, revision)),
-            Ok(Decision::Refused(why)) => return Err(Error::Refused(why)),
+            Ok(Decision::Refused(error)) => return Err(Error::Rejected(error)),
             Ok(_) => return Err(Error::Unexpected),
             Err(error) => warn!(%registry, %error, "failed to start version"),
         }
     }
-    Err(Error::NoDecision)
+    Err(Error::MetaUnavailable)
 }
 
 /// Discards the unfinished versions that are abandoned, because a registry can have only a few.
@@ -224,20 +229,20 @@ async fn discard_abandoned(cluster: &SharedCluster, registry: &Registry, is_aban
         }
         let (registry, version) = (registry.id, version.id);
         info!(%registry, %version, "discarding abandoned version");
-        match cluster.propose(&Change::Discard { registry, version }, PROPOSE).await {
-            Ok(Decision::Done { .. }) => drop_everywhere(cluster, registry, version).await,
+        match cluster.propose(&Change::Discard { registry, version }, PROPOSE_TIMEOUT).await {
+            Ok(Decision::Done { .. }) => drop_from_shards(cluster, registry, version).await,
             // This router's catalog may be stale, and the version in use.
             outcome => warn!(%version, ?outcome, "failed to discard version"),
         }
     }
 }
 
-async fn drop_everywhere(cluster: &SharedCluster, registry: RegistryId, version: VersionId) {
-    let deadline = Instant::now() + DROP;
+async fn drop_from_shards(cluster: &SharedCluster, registry: RegistryId, version: VersionId) {
+    let deadline = Instant::now() + DROP_TIMEOUT;
     let command = ShardCommand::Drop { registry, version };
-    let shards = cluster.known().catalog.shard_map.shards();
+    let shards = cluster.snapshot().catalog.shard_map.shards();
     futures::stream::iter((0..shards).map(ShardId))
-        .for_each_concurrent(DROPS_AT_ONCE, |shard| {
+        .for_each_concurrent(MAX_CONCURRENT_DROPS, |shard| {
             let command = &command;
             async move {
                 if let Err(error) = cluster.write(shard, command, deadline).await {

@@ -1,17 +1,15 @@
-//! What changes registries. Every request is safe to repeat: what is the case already is confirmed once more.
+//! Creates, updates and retires registries. Every request is idempotent: a retry confirms the existing state again.
 
 use std::sync::Arc;
 
 use dnc_clock::now_ms;
-use dnc_cluster::decide::{self, ChangeError, RETRIES};
-use dnc_core::catalog::{Change, Decision, NewRegistry, Refusal};
-use dnc_core::failure::Invalid;
+use dnc_cluster::commit::{self, ChangeError, MAX_CONFLICT_RETRIES};
+use dnc_core::catalog::{CatalogRejection, Change, Decision, NewRegistry};
+use dnc_core::failure::InvalidField;
 use dnc_core::ids::{RegistryId, ShardId, TenantId};
-use dnc_core::place::Place;
-use dnc_core::query::{ShardAnswer, ShardQuery};
-use dnc_core::registry::{
-    MAX_LIST_AGE_DAYS, Registry, RegistryKind, SealedKey, Settings, check_name, end_where_covered,
-};
+use dnc_core::place::Jurisdiction;
+use dnc_core::query::{QueryResponse, ShardQuery};
+use dnc_core::registry::{MAX_LIST_AGE_DAYS, Registry, RegistryKind, SealedKey, Settings, check_name, prune_waivers};
 use dnc_keyring::secrets::SecretError;
 use dnc_meta_client::CatalogSnapshot;
 use dnc_proto::v1;
@@ -19,259 +17,287 @@ use futures::{StreamExt, TryStreamExt};
 use tokio::time::Instant;
 use tracing::info;
 
-use super::settings::{lay_over, moves, resolve_jurisdiction};
-use super::{Error, Found, Registries, find};
+use super::settings::{changes_origin, merge, resolve_jurisdiction};
+use super::{Error, Registries, RegistryRef, find};
 
-/// Shards that are asked at a time.
-const QUERIES_AT_ONCE: usize = 16;
+const MAX_CONCURRENT_QUERIES: usize = 16;
 
 // === impl Registries ===
 
 impl Registries {
-    /// Makes a registry, or finds the same one.
-    pub async fn create(&self, request: v1::CreateRegistryRequest) -> Result<Found, Error> {
-        let deadline = decide::deadline();
-        check_name(&request.name).map_err(|why| Invalid::new("name", why.to_string()).with_code("invalid_name"))?;
-        let kind: RegistryKind = request.r#type.parse().map_err(|why| Invalid::new("type", format!("{why}")))?;
-        let owner = self.owner(&request.owner).await?;
-        let mut given = request.settings.unwrap_or_default();
-        given.jurisdiction = Some(resolve_jurisdiction(kind, &given.jurisdiction.unwrap_or(request.jurisdiction))?);
-        given.max_age_days = given.max_age_days.or(Some(request.max_age_days).filter(|days| *days > 0));
-        let usual = Settings::usual(kind, given.jurisdiction.as_deref().unwrap_or_default());
-        let settings = lay_over(&usual, &given, kind)?;
-        self.check_level(kind.is_line_type() || !settings.subscription.is_empty()).await?;
-        let key = given.api_key.take().filter(|key| !key.is_empty());
-        if key.is_some() && !self.secrets.are_there() {
-            return Err(no_secrets().into());
+    /// Creates a registry, or returns the existing one if it is identical.
+    pub async fn create(&self, request: v1::CreateRegistryRequest) -> Result<RegistryRef, Error> {
+        let deadline = commit::deadline();
+        check_name(&request.name)
+            .map_err(|error| InvalidField::new("name", error.to_string()).with_code("invalid_name"))?;
+        let kind: RegistryKind =
+            request.r#type.parse().map_err(|error| InvalidField::new("type", format!("{error}")))?;
+        let owner = self.resolve_owner(&request.owner).await?;
+        let mut requested = request.settings.unwrap_or_default();
+        requested.jurisdiction =
+            Some(resolve_jurisdiction(kind, &requested.jurisdiction.unwrap_or(request.jurisdiction))?);
+        requested.max_age_days = requested.max_age_days.or(Some(request.max_age_days).filter(|days| *days > 0));
+        let defaults = Settings::defaults_for(kind, requested.jurisdiction.as_deref().unwrap_or_default());
+        let settings = merge(&defaults, &requested, kind)?;
+        self.check_feature_level(kind.is_line_type() || !settings.subscription.is_empty()).await?;
+        let key = requested.api_key.take().filter(|key| !key.is_empty());
+        if key.is_some() && !self.secrets.has_key() {
+            return Err(no_secret_key_error().into());
         }
 
         let new = NewRegistry { name: request.name, kind, owner, settings: settings.clone(), now_ms: now_ms() };
-        let proposed = decide::propose(&self.cluster, &Change::CreateRegistry(new.clone()), deadline).await;
-        let made = match (proposed, &key) {
-            (Ok((Decision::Registry { id, .. }, known)), _) => Found { known, id },
+        let proposed = commit::propose(&self.cluster, &Change::CreateRegistry(new.clone()), deadline).await;
+        let created = match (proposed, &key) {
+            (Ok((Decision::Registry { id, .. }, snapshot)), _) => RegistryRef { snapshot, id },
             (Ok(_), _) => return Err(ChangeError::Unexpected.into()),
-            // One that has its key differs from what was proposed, which names none; and defaults were others in release 0.1.
-            (Err(ChangeError::Refused(Refusal::NameTaken)), key) => {
-                let age = given.max_age_days.is_none().then_some(MAX_LIST_AGE_DAYS);
-                self.made_before(&new, key.as_deref(), age)?
+            // This may still be a retry: the stored registry has its API key while the proposal has none, and release
+            // 0.1 had different defaults.
+            (Err(ChangeError::Rejected(CatalogRejection::NameTaken)), key) => {
+                let legacy_max_age = requested.max_age_days.is_none().then_some(MAX_LIST_AGE_DAYS);
+                self.find_identical(&new, key.as_deref(), legacy_max_age)?
             }
-            (Err(why), _) => return Err(why.into()),
+            (Err(error), _) => return Err(error.into()),
         };
-        info!(registry = new.name, id = %made.id, kind = %kind, "registry created");
-        let made = match key {
-            Some(key) if made.registry().settings == settings => self.give_key(made, &key, deadline).await?,
-            _ => made,
+        info!(registry = new.name, id = %created.id, %kind, "registry created");
+        let created = match key {
+            Some(key) if created.registry().settings == settings => self.store_key(created, &key, deadline).await?,
+            _ => created,
         };
-        decide::confirm(&self.cluster, &made.known, deadline).await?;
-        Ok(made)
+        commit::confirm(&self.cluster, &created.snapshot, deadline).await?;
+        Ok(created)
     }
 
     /// Rejects a type or settings that voters of an earlier release would not understand.
-    async fn check_level(&self, is_new: bool) -> Result<(), Refusal> {
+    async fn check_feature_level(&self, uses_new_feature: bool) -> Result<(), CatalogRejection> {
         let needed = dnc_core::release::TENANT_ISOLATION;
-        if !is_new || self.cluster.reaches_level(needed).await {
+        if !uses_new_feature || self.cluster.reaches_level(needed).await {
             return Ok(());
         }
-        Err(Refusal::LevelTooLow { now: self.cluster.known().catalog.level, needed })
+        Err(CatalogRejection::LevelTooLow { now: self.cluster.snapshot().catalog.level, needed })
     }
 
-    /// Changes settings: those that are given, or all of them.
-    pub async fn update(&self, request: v1::UpdateRegistryRequest) -> Result<Found, Error> {
-        let deadline = decide::deadline();
-        let mut given = request.settings.unwrap_or_default();
-        let mut found = self.get(&request.registry).await?;
-        if let Some(text) = given.jurisdiction.as_mut().filter(|text| **text != found.registry().settings.jurisdiction)
+    /// Updates the specified settings. With `replace`, also resets the others to their defaults.
+    pub async fn update(&self, request: v1::UpdateRegistryRequest) -> Result<RegistryRef, Error> {
+        let deadline = commit::deadline();
+        let mut requested = request.settings.unwrap_or_default();
+        let mut current = self.get(&request.registry).await?;
+        if let Some(text) =
+            requested.jurisdiction.as_mut().filter(|text| **text != current.registry().settings.jurisdiction)
         {
-            *text = resolve_jurisdiction(found.registry().kind, text)?;
+            *text = resolve_jurisdiction(current.registry().kind, text)?;
         }
-        let id = found.id;
-        let named = |edition: u64| {
+        let id = current.id;
+        let has_edition = |edition: u64| {
             move |catalog: &dnc_core::catalog::Catalog| {
                 catalog.registries.get(&id).is_some_and(|registry| registry.edition >= edition)
             }
         };
-        let mut tries = 0;
+        let mut retries = 0;
         loop {
-            // Whoever names an edition has seen it; what they give must not be laid over an older one.
-            found.known = decide::recent(&self.cluster, named(request.edition)).await;
-            let registry = found.registry();
+            // A client that specifies an edition (resource version) has seen it, so its update must not be applied to
+            // an older one.
+            current.snapshot = commit::wait_briefly(&self.cluster, has_edition(request.edition)).await;
+            let registry = current.registry();
             if registry.retired {
-                return Err(Refusal::Retired.into());
+                return Err(CatalogRejection::Retired.into());
             }
-            let settings = self.changed(registry, &given, request.replace)?;
-            self.check_level(!settings.subscription.is_empty()).await?;
+            let settings = self.updated_settings(registry, &requested, request.replace)?;
+            self.check_feature_level(!settings.subscription.is_empty()).await?;
             let edition = registry.edition;
             if request.edition > 0 && request.edition != edition && settings != registry.settings {
-                return Err(Refusal::Edited.into());
+                return Err(CatalogRejection::ConcurrentChange.into());
             }
             let change = Change::UpdateRegistry { registry: id, edition, settings };
-            match decide::decide(&self.cluster, &change, deadline).await {
-                Ok((_, known)) => {
-                    info!(registry = %id, edition = found.registry().edition, "registry changed");
-                    return Ok(Found { known, id });
+            match commit::propose_and_confirm(&self.cluster, &change, deadline).await {
+                Ok((_, snapshot)) => {
+                    info!(registry = %id, edition = current.registry().edition, "registry changed");
+                    return Ok(RegistryRef { snapshot, id });
                 }
-                // This router was behind; what it knows now is newer.
-                Err(ChangeError::Refused(Refusal::Edited)) if request.edition == 0 && tries < RETRIES => {
-                    tries += 1;
-                    decide::recent(&self.cluster, named(edition + 1)).await;
+                // This router's catalog was stale. Retry with a newer one.
+                Err(ChangeError::Rejected(CatalogRejection::ConcurrentChange))
+                    if request.edition == 0 && retries < MAX_CONFLICT_RETRIES =>
+                {
+                    retries += 1;
+                    commit::wait_briefly(&self.cluster, has_edition(edition + 1)).await;
                 }
-                Err(why) => return Err(why.into()),
+                Err(error) => return Err(error.into()),
             }
         }
     }
 
-    /// Gives a registry up, unless it holds suppressions.
+    /// Retires a registry, unless it contains opt-outs.
     ///
-    /// One that is added between the count and the decision is safe: checks keep honouring what a retired registry holds.
-    pub async fn retire(&self, named: &str) -> Result<Found, Error> {
-        let deadline = decide::deadline();
-        let found = self.get(named).await?;
-        let registry = found.registry();
-        if registry.kind.is_live() && !registry.retired {
-            match self.live(found.id, &found.known, deadline).await? {
+    /// An opt-out that is added between the count and the commit is safe: checks still honor a retired registry's
+    /// opt-outs.
+    pub async fn retire(&self, name_or_id: &str) -> Result<RegistryRef, Error> {
+        let deadline = commit::deadline();
+        let current = self.get(name_or_id).await?;
+        let registry = current.registry();
+        if registry.kind.is_internal() && !registry.retired {
+            match self.count_opt_outs(current.id, &current.snapshot, deadline).await? {
                 0 => {}
-                held => return Err(Error::HoldsLive(held)),
+                count => return Err(Error::HasOptOuts(count)),
             }
         }
-        let change = Change::RetireRegistry { registry: found.id };
-        let (_, known) = decide::decide(&self.cluster, &change, deadline).await?;
-        info!(registry = %found.id, "registry retired");
-        Ok(Found { known, id: found.id })
+        let change = Change::RetireRegistry { registry: current.id };
+        let (_, snapshot) = commit::propose_and_confirm(&self.cluster, &change, deadline).await?;
+        info!(registry = %current.id, "registry retired");
+        Ok(RegistryRef { snapshot, id: current.id })
     }
 
-    /// How many suppressions a registry holds in all shards.
-    async fn live(&self, registry: RegistryId, known: &Arc<CatalogSnapshot>, deadline: Instant) -> Result<u64, Error> {
-        let shards = known.catalog.shard_map.shards();
+    /// Counts a registry's opt-outs across all shards.
+    async fn count_opt_outs(
+        &self,
+        registry: RegistryId,
+        snapshot: &Arc<CatalogSnapshot>,
+        deadline: Instant,
+    ) -> Result<u64, Error> {
+        let shards = snapshot.catalog.shard_map.shards();
         futures::stream::iter((0..shards).map(ShardId))
             .map(|shard| async move {
                 match self.cluster.query(shard, &ShardQuery::Live, deadline).await {
-                    Ok(ShardAnswer::Live(counts)) => {
+                    Ok(QueryResponse::Live(counts)) => {
                         Ok(counts.iter().filter(|(id, ..)| *id == registry).map(|(_, _, count)| count).sum::<u64>())
                     }
                     Ok(_) => Err(Error::Unexpected),
-                    Err(why) => Err(Error::NotCounted(why)),
+                    Err(error) => Err(Error::CountFailed(error)),
                 }
             })
-            .buffer_unordered(QUERIES_AT_ONCE)
-            .try_fold(0u64, |sum, held| async move { Ok(sum.saturating_add(held)) })
+            .buffer_unordered(MAX_CONCURRENT_QUERIES)
+            .try_fold(0u64, |sum, count| async move { Ok(sum.saturating_add(count)) })
             .await
     }
 
-    async fn owner(&self, name: &str) -> Result<Option<TenantId>, Error> {
+    async fn resolve_owner(&self, name: &str) -> Result<Option<TenantId>, Error> {
         if name.is_empty() {
             return Ok(None);
         }
-        let known = decide::recent(&self.cluster, |catalog| catalog.tenant_named(name).is_some()).await;
-        let tenant = known.catalog.tenant_named(name);
-        let tenant = tenant.ok_or_else(|| Invalid::new("owner", "there is no tenant of this name"))?;
+        let snapshot = commit::wait_briefly(&self.cluster, |catalog| catalog.tenant_named(name).is_some()).await;
+        let tenant = snapshot.catalog.tenant_named(name);
+        let tenant = tenant.ok_or_else(|| InvalidField::new("owner", "there is no tenant of this name"))?;
         Ok(Some(tenant.id))
     }
 
-    /// The registry that an earlier request of the same content made, up to its key; then the greatest age of its lists may have
-    /// been this by default.
-    fn made_before(&self, new: &NewRegistry, key: Option<&str>, age: Option<u16>) -> Result<Found, Error> {
-        let known = self.cluster.known();
-        let taken = || Error::from(Refusal::NameTaken);
-        let registry = find(&known.catalog, &new.name).ok_or_else(taken)?;
+    /// Returns the registry that an identical earlier request created, comparing the API key too. `legacy_max_age` is a
+    /// former default of `max_age_days` that also counts as a match.
+    fn find_identical(
+        &self,
+        new: &NewRegistry,
+        key: Option<&str>,
+        legacy_max_age: Option<u16>,
+    ) -> Result<RegistryRef, Error> {
+        let snapshot = self.cluster.snapshot();
+        let name_taken = || Error::from(CatalogRejection::NameTaken);
+        let registry = find(&snapshot.catalog, &new.name).ok_or_else(name_taken)?;
         let mut settings = registry.settings.clone();
-        let sealed = settings.fetch.as_mut().and_then(|fetch| fetch.key.take());
-        if age == Some(settings.max_age_days) {
+        let encrypted = settings.fetch.as_mut().and_then(|fetch| fetch.key.take());
+        if legacy_max_age == Some(settings.max_age_days) {
             settings.max_age_days = new.settings.max_age_days;
         }
         let same = registry.kind == new.kind && registry.owner == new.owner && settings == new.settings;
-        let same_key = match (&sealed, key) {
-            (Some(sealed), Some(key)) => self.is(registry.id, sealed, key),
-            (sealed, key) => sealed.is_none() && key.is_none(),
+        let same_key = match (&encrypted, key) {
+            (Some(encrypted), Some(key)) => self.key_matches(registry.id, encrypted, key),
+            (encrypted, key) => encrypted.is_none() && key.is_none(),
         };
         if !same || !same_key || registry.retired {
-            return Err(taken());
+            return Err(name_taken());
         }
         let id = registry.id;
-        Ok(Found { known, id })
+        Ok(RegistryRef { snapshot, id })
     }
 
-    /// Seals a key for a registry that was made a moment ago: only then is there an id to seal it for.
-    async fn give_key(&self, made: Found, key: &str, deadline: Instant) -> Result<Found, Error> {
-        let registry = made.registry();
+    /// Stores the API key of a newly created registry. This is a second step because the ciphertext is bound to the
+    /// registry's ID.
+    async fn store_key(&self, created: RegistryRef, key: &str, deadline: Instant) -> Result<RegistryRef, Error> {
+        let registry = created.registry();
         let mut settings = registry.settings.clone();
         if let Some(fetch) = &mut settings.fetch {
-            fetch.key = Some(self.seal(made.id, key)?);
+            fetch.key = Some(self.encrypt_key(created.id, key)?);
         }
-        let change = Change::UpdateRegistry { registry: made.id, edition: registry.edition, settings };
-        let (_, known) = decide::propose(&self.cluster, &change, deadline).await?;
-        Ok(Found { known, id: made.id })
+        let change = Change::UpdateRegistry { registry: created.id, edition: registry.edition, settings };
+        let (_, snapshot) = commit::propose(&self.cluster, &change, deadline).await?;
+        Ok(RegistryRef { snapshot, id: created.id })
     }
 
-    /// The settings that a request makes of a registry's.
-    fn changed(&self, registry: &Registry, given: &v1::RegistrySettings, replace: bool) -> Result<Settings, Error> {
+    /// Returns the registry's settings with the request applied.
+    fn updated_settings(
+        &self,
+        registry: &Registry,
+        requested: &v1::RegistrySettings,
+        replace: bool,
+    ) -> Result<Settings, Error> {
         let base = match replace {
-            true => &Settings::usual(registry.kind, given.jurisdiction.as_deref().unwrap_or_default()),
-            false => match &given.jurisdiction {
-                Some(jurisdiction) => &registry.settings.moved_to(registry.kind, jurisdiction),
+            true => &Settings::defaults_for(registry.kind, requested.jurisdiction.as_deref().unwrap_or_default()),
+            false => match &requested.jurisdiction {
+                Some(jurisdiction) => &registry.settings.with_jurisdiction(registry.kind, jurisdiction),
                 None => &registry.settings,
             },
         };
-        let mut settings = lay_over(base, given, registry.kind)?;
-        stays_in_place(registry, &settings)?;
-        let covers = registry.active_version().map(|(_, content)| &content.coverage);
-        if let Some(covers) =
-            covers.filter(|_| settings.enabled && !registry.settings.enabled && given.waivers.is_none())
+        let mut settings = merge(base, requested, registry.kind)?;
+        check_jurisdiction_unchanged(registry, &settings)?;
+        let coverage = registry.active_version().map(|(_, content)| &content.coverage);
+        if let Some(coverage) =
+            coverage.filter(|_| settings.enabled && !registry.settings.enabled && requested.waivers.is_none())
         {
-            // What it covers again is not waived any more.
-            end_where_covered(&mut settings.waivers, None, covers);
+            // Re-enabling a registry revokes the waivers for the areas that it covers again.
+            prune_waivers(&mut settings.waivers, None, coverage);
         }
         let before = registry.settings.fetch.as_ref();
         let Some(fetch) = &mut settings.fetch else {
             return Ok(settings);
         };
         let stored = before.and_then(|fetch| fetch.key.clone());
-        fetch.key = match (given.api_key.as_deref(), stored) {
+        fetch.key = match (requested.api_key.as_deref(), stored) {
             (Some(""), _) => None,
-            // The same key keeps its seal, so that a repeated request changes nothing.
-            (Some(key), Some(sealed)) if self.is(registry.id, &sealed, key) => {
-                Some(self.secrets.renew(registry.id, sealed))
+            // An unchanged key keeps its ciphertext, so that a retry changes nothing.
+            (Some(key), Some(encrypted)) if self.key_matches(registry.id, &encrypted, key) => {
+                Some(self.secrets.reencrypt(registry.id, encrypted))
             }
-            (Some(key), _) => Some(self.seal(registry.id, key)?),
-            (None, Some(sealed)) => {
-                if before.is_some_and(|before| moves(before, fetch)) {
-                    let why = "the stored key was set for a different location; set it again, or remove it with an \
+            (Some(key), _) => Some(self.encrypt_key(registry.id, key)?),
+            (None, Some(encrypted)) => {
+                if before.is_some_and(|before| changes_origin(before, fetch)) {
+                    let detail = "the stored key was set for a different location; set it again, or remove it with an \
                          empty value";
-                    return Err(Invalid::new("api_key", why).into());
+                    return Err(InvalidField::new("api_key", detail).into());
                 }
-                Some(self.secrets.renew(registry.id, sealed))
+                Some(self.secrets.reencrypt(registry.id, encrypted))
             }
             (None, None) => None,
         };
         Ok(settings)
     }
 
-    fn is(&self, registry: RegistryId, sealed: &SealedKey, key: &str) -> bool {
-        self.secrets.open(registry, sealed).is_ok_and(|opened| opened == key)
+    fn key_matches(&self, registry: RegistryId, encrypted: &SealedKey, key: &str) -> bool {
+        self.secrets.open(registry, encrypted).is_ok_and(|decrypted| decrypted == key)
     }
 
-    fn seal(&self, registry: RegistryId, key: &str) -> Result<SealedKey, Error> {
-        self.secrets.seal(registry, key).map_err(|why| match why {
-            SecretError::None | SecretError::Length => Invalid::new("api_key", why.to_string()).into(),
-            SecretError::Sealed => Error::Secret(why),
+    fn encrypt_key(&self, registry: RegistryId, key: &str) -> Result<SealedKey, Error> {
+        self.secrets.seal(registry, key).map_err(|error| match error {
+            SecretError::NoSecretKey | SecretError::InvalidLength => {
+                InvalidField::new("api_key", error.to_string()).into()
+            }
+            SecretError::Undecryptable => Error::Secret(error),
         })
     }
 }
 
-fn no_secrets() -> Invalid {
-    Invalid::new("api_key", SecretError::None.to_string())
+fn no_secret_key_error() -> InvalidField {
+    InvalidField::new("api_key", SecretError::NoSecretKey.to_string())
 }
 
-/// The lists that a country's or a state's registry has are those of its place: under another one they would clear numbers of
-/// which they say nothing.
-fn stays_in_place(registry: &Registry, settings: &Settings) -> Result<(), Invalid> {
-    let place = |settings| Place::of_registry(registry.kind, settings);
-    match place(&registry.settings) {
-        Some(before) if registry.kind.is_official() && registry.active.is_some() && place(settings) != Some(before) => {
-            let why = format!(
+/// Rejects a change of jurisdiction for a federal or state registry that has a list. The list would make numbers CLEAR
+/// in a jurisdiction that it has no data for.
+fn check_jurisdiction_unchanged(registry: &Registry, settings: &Settings) -> Result<(), InvalidField> {
+    let jurisdiction = |settings| Jurisdiction::for_registry(registry.kind, settings);
+    match jurisdiction(&registry.settings) {
+        Some(before)
+            if registry.kind.is_official() && registry.active.is_some() && jurisdiction(settings) != Some(before) =>
+        {
+            let detail = format!(
                 "cannot be changed, because the registry has lists for {before}: create a separate registry for \
                  another jurisdiction"
             );
-            Err(Invalid::new("jurisdiction", why))
+            Err(InvalidField::new("jurisdiction", detail))
         }
         _ => Ok(()),
     }

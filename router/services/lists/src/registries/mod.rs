@@ -1,7 +1,7 @@
-//! Registries through their life: made, shown, changed, given up.
+//! Creates, reads, updates and retires registries. A registry is a named Do-Not-Call list with its settings.
 //!
-//! Each change is decided by the meta group and acknowledged once it is in force everywhere (`decide`). `settings` reads
-//! what a request says of them; keys of providers are sealed before they leave this process (`secrets`).
+//! The meta group commits each change, which is acknowledged once it is in effect on all shards. `settings` parses the
+//! settings in a request. Providers' API keys are encrypted before they leave this process.
 
 mod change;
 pub mod gaps;
@@ -12,56 +12,56 @@ mod waivers;
 
 use std::sync::Arc;
 
-use dnc_cluster::decide::{self, ChangeError};
+use dnc_cluster::commit::{self, ChangeError};
 use dnc_cluster::{QueryError, SharedCluster};
-use dnc_core::catalog::{Catalog, Refusal};
-use dnc_core::failure::{Failure, Invalid, Kind};
+use dnc_core::catalog::{Catalog, CatalogRejection};
+use dnc_core::failure::{Failure, FailureKind, InvalidField};
 use dnc_core::ids::RegistryId;
 use dnc_core::registry::Registry;
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_keyring::secrets::{SecretError, Secrets};
 use dnc_meta_client::CatalogSnapshot;
 
-/// Makes, shows, changes and retires registries.
+/// Creates, reads, updates and retires registries.
 #[derive(Clone)]
 pub struct Registries {
     cluster: SharedCluster,
     secrets: Secrets,
 }
 
-/// A registry, and the catalog that it is in.
+/// A registry in a specific catalog snapshot.
 #[derive(Clone, Debug)]
-pub struct Found {
-    /// The catalog.
-    pub known: Arc<CatalogSnapshot>,
+pub struct RegistryRef {
+    /// The snapshot that contains the registry.
+    pub snapshot: Arc<CatalogSnapshot>,
     id: RegistryId,
 }
 
-/// Why there is no registry to show, or why it was not changed.
+/// Why reading or changing a registry failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A field is wrong.
+    /// A request field is invalid.
     #[error(transparent)]
-    Invalid(#[from] Invalid),
+    Invalid(#[from] InvalidField),
     /// No such registry.
     #[error("there is no registry of this name or ID")]
-    Unknown,
-    /// It is not decided, or not everywhere.
+    NotFound,
+    /// The change was not committed, or not confirmed by all shards.
     #[error(transparent)]
     Change(#[from] ChangeError),
-    /// It holds suppressions.
+    /// The registry cannot be retired, because it contains this many opt-outs.
     #[error(
         "the registry contains {0} opt-outs; remove them first, or disable the registry so that it accepts no new \
          ones"
     )]
-    HoldsLive(u64),
-    /// Whether it holds suppressions is not known.
+    HasOptOuts(u64),
+    /// Counting the registry's opt-outs failed.
     #[error("cannot determine whether the registry contains opt-outs: {0}; nothing was changed, try again")]
-    NotCounted(QueryError),
-    /// A shard answered what it should not have.
+    CountFailed(QueryError),
+    /// A shard sent a response of the wrong type.
     #[error("unexpected response from a shard; nothing was changed")]
     Unexpected,
-    /// The stored key does not open.
+    /// The stored API key cannot be decrypted.
     #[error(transparent)]
     Secret(SecretError),
 }
@@ -69,71 +69,75 @@ pub enum Error {
 // === impl Failure for Error ===
 
 impl Failure for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FailureKind {
         match self {
-            Error::Invalid(_) => Kind::Invalid,
-            Error::Unknown => Kind::NotFound,
-            Error::Change(why) => why.kind(),
-            Error::HoldsLive(_) | Error::Secret(_) => Kind::Precondition,
-            Error::NotCounted(_) => Kind::Unavailable,
-            Error::Unexpected => Kind::Internal,
+            Error::Invalid(_) => FailureKind::Invalid,
+            Error::NotFound => FailureKind::NotFound,
+            Error::Change(error) => error.kind(),
+            Error::HasOptOuts(_) | Error::Secret(_) => FailureKind::Precondition,
+            Error::CountFailed(_) => FailureKind::Unavailable,
+            Error::Unexpected => FailureKind::Internal,
         }
     }
 
-    fn invalid(&self) -> Option<&Invalid> {
-        if let Error::Invalid(why) = self { Some(why) } else { None }
+    fn invalid_field(&self) -> Option<&InvalidField> {
+        if let Error::Invalid(error) = self { Some(error) } else { None }
     }
 }
 
-impl From<Refusal> for Error {
-    fn from(why: Refusal) -> Self {
-        Error::Change(ChangeError::Refused(why))
+impl From<CatalogRejection> for Error {
+    fn from(error: CatalogRejection) -> Self {
+        Error::Change(ChangeError::Rejected(error))
     }
 }
 
-// === impl Found ===
+// === impl RegistryRef ===
 
-impl Found {
-    /// The registry.
+impl RegistryRef {
+    /// Returns the registry as of the snapshot.
     pub fn registry(&self) -> &Registry {
-        self.known.catalog.registries.get(&self.id).expect("found in this very catalog, and none is ever removed")
+        self.snapshot
+            .catalog
+            .registries
+            .get(&self.id)
+            .expect("the ID came from the catalog, and registries are never removed")
     }
 }
 
 // === impl Registries ===
 
 impl Registries {
-    /// The registries of this cluster; providers' keys are sealed with `secrets`.
+    /// Creates the service. `secrets` encrypts providers' API keys.
     pub fn new(cluster: SharedCluster, secrets: Secrets) -> Self {
         Self { cluster, secrets }
     }
 
-    /// All registries, and the catalog they are in.
+    /// Returns the current catalog snapshot, which contains all registries.
     pub fn list(&self) -> Arc<CatalogSnapshot> {
-        self.cluster.known()
+        self.cluster.snapshot()
     }
 
-    /// Finds a registry by its name or number; waits a moment for one that another router may just have made.
-    pub async fn get(&self, named: &str) -> Result<Found, Error> {
-        let known = decide::recent(&self.cluster, |catalog| find(catalog, named).is_some()).await;
-        let id = find(&known.catalog, named).ok_or(Error::Unknown)?.id;
-        Ok(Found { known, id })
+    /// Finds a registry by name or ID. Waits briefly for one that another router may have just created.
+    pub async fn get(&self, name_or_id: &str) -> Result<RegistryRef, Error> {
+        let snapshot = commit::wait_briefly(&self.cluster, |catalog| find(catalog, name_or_id).is_some()).await;
+        let id = find(&snapshot.catalog, name_or_id).ok_or(Error::NotFound)?.id;
+        Ok(RegistryRef { snapshot, id })
     }
 }
 
-/// A registry by its name, or else by its number.
-fn find<'a>(catalog: &'a Catalog, named: &str) -> Option<&'a Registry> {
-    catalog.registry_named(named).or_else(|| catalog.registries.get(&RegistryId(named.parse().ok()?)))
+/// Finds a registry by name, or else by numeric ID.
+fn find<'a>(catalog: &'a Catalog, name_or_id: &str) -> Option<&'a Registry> {
+    catalog.registry_named(name_or_id).or_else(|| catalog.registries.get(&RegistryId(name_or_id.parse().ok()?)))
 }
 
 impl Diagnose for Error {
     fn reason(&self) -> Reason {
         match self {
-            Self::Invalid(why) => why.reason(),
-            Self::Unknown => reason!("registry_not_found"),
-            Self::Change(why) => why.reason(),
-            Self::HoldsLive(count) => reason!("registry_not_empty", count),
-            Self::NotCounted(..) => reason!("shard_unavailable"),
+            Self::Invalid(error) => error.reason(),
+            Self::NotFound => reason!("registry_not_found"),
+            Self::Change(error) => error.reason(),
+            Self::HasOptOuts(count) => reason!("registry_not_empty", count),
+            Self::CountFailed(..) => reason!("shard_unavailable"),
             Self::Unexpected => reason!("internal"),
             Self::Secret(..) => reason!("secret_unavailable"),
         }

@@ -1,197 +1,211 @@
-//! What a request says of a registry's settings, laid over those that it is made from. Pure; every bad field is refused
-//! by its name.
+//! Validates the registry settings in a request and merges them into existing settings. Every error names the invalid
+//! field. No I/O.
 
-use dnc_core::exemption::Months;
-use dnc_core::failure::{Invalid, MAX_ID_BYTES};
-use dnc_core::place::{Place, Regions};
-use dnc_core::registry::{Fetch, Guard, Reading, RegistryKind, Schedule as Stored, Settings, Subscription};
+use dnc_core::exemption::RelationshipMonths;
+use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
+use dnc_core::place::{Jurisdiction, Regions};
+use dnc_core::registry::{
+    FetchSettings, Guard, ParseSettings, RegistryKind, Schedule as StoredSchedule, Settings, Subscription,
+};
 use dnc_core::tenant::AreaSet;
 use dnc_files::Mapping;
 use dnc_proto::v1;
 
 use super::waivers;
 use crate::import::request;
-use crate::schedule::{self, BadSchedule, Schedule};
+use crate::schedule::{self, Schedule, ScheduleError};
 
-/// Longest jurisdiction, bytes.
-const MAX_JURISDICTION: usize = 64;
-/// Longest name of a column, bytes.
-const MAX_COLUMN: usize = 128;
-/// Longest text of areas, bytes: more than all that there are.
-const MAX_COVERS: usize = 12_000;
-/// Longest URL, bytes.
-const MAX_URL: usize = 2_048;
-/// Most days that a list may be old.
+const MAX_JURISDICTION_BYTES: usize = 64;
+const MAX_COLUMN_NAME_BYTES: usize = 128;
+/// Long enough for the `covers` setting to list every area.
+const MAX_COVERS_BYTES: usize = 12_000;
+const MAX_URL_BYTES: usize = 2_048;
+/// The upper bound of the `max_age_days` setting.
 const MAX_AGE_DAYS: u16 = 366;
-/// Most versions that are kept.
-const MAX_KEPT: u8 = 20;
-/// Most months that a business relationship lasts.
-const MAX_MONTHS: u8 = 120;
-/// Most percent that a list can grow before a guard stops it.
-const MAX_GROWTH: u32 = 1_000_000;
-/// Most requests a second to where a list comes from.
-const MAX_RATE: u16 = 1_000;
-/// What stands for a number in a look-up's URL.
-const NUMBER: &str = "{number}";
-/// Where lists can be fetched from.
-const SCHEMES: [&str; 5] = ["file", "http", "https", "s3", "sftp"];
-/// Where numbers can be looked up.
+const MAX_KEEP_VERSIONS: u8 = 20;
+/// The longest configurable duration of an established business relationship.
+const MAX_RELATIONSHIP_MONTHS: u8 = 120;
+/// The upper bound of the `guard.growth_percent` setting.
+const MAX_GROWTH_PERCENT: u32 = 1_000_000;
+/// The upper bound of `rate_limit`, in requests per second to a list's source.
+const MAX_RATE_LIMIT: u16 = 1_000;
+/// Replaced by the phone number in a lookup URL.
+const NUMBER_PLACEHOLDER: &str = "{number}";
+const SOURCE_SCHEMES: [&str; 5] = ["file", "http", "https", "s3", "sftp"];
 const LOOKUP_SCHEMES: [&str; 2] = ["http", "https"];
 
-/// Lays what is given over the settings that it is made from. A provider's key stays what it is; whoever calls takes
-/// care of a new one.
-pub fn lay_over(base: &Settings, given: &v1::RegistrySettings, kind: RegistryKind) -> Result<Settings, Invalid> {
-    let jurisdiction = given.jurisdiction.clone().unwrap_or_else(|| base.jurisdiction.clone());
-    Invalid::limit("jurisdiction", &jurisdiction, MAX_JURISDICTION)?;
-    let fetch = fetch(base.fetch.as_ref(), given)?;
-    if fetch.is_some() && kind.is_live() {
-        return Err(Invalid::new(
+/// Applies the fields that are set in `requested` to `base`. The stored API key is unchanged: the caller handles a new
+/// one.
+pub fn merge(base: &Settings, requested: &v1::RegistrySettings, kind: RegistryKind) -> Result<Settings, InvalidField> {
+    let jurisdiction = requested.jurisdiction.clone().unwrap_or_else(|| base.jurisdiction.clone());
+    InvalidField::check_len("jurisdiction", &jurisdiction, MAX_JURISDICTION_BYTES)?;
+    let fetch = merge_fetch_settings(base.fetch.as_ref(), requested)?;
+    if fetch.is_some() && kind.is_internal() {
+        return Err(InvalidField::new(
             "url",
             format!("a registry of type {kind} cannot be synced from a URL: its entries are added individually"),
         )
         .with_code("not_for_registry_type"));
     }
     let mut settings = Settings {
-        schedule: schedule(base, given, fetch.as_ref(), kind, &jurisdiction)?,
+        schedule: merge_schedule(base, requested, fetch.as_ref(), kind, &jurisdiction)?,
         jurisdiction,
-        enabled: given.enabled.unwrap_or(base.enabled),
-        max_age_days: bounded("max_age_days", given.max_age_days, base.max_age_days, 1, longest_age(kind))?,
-        keep_versions: bounded("keep_versions", given.keep_versions, base.keep_versions, 1, MAX_KEPT)?,
+        enabled: requested.enabled.unwrap_or(base.enabled),
+        max_age_days: bounded("max_age_days", requested.max_age_days, base.max_age_days, 1, max_age_limit(kind))?,
+        keep_versions: bounded("keep_versions", requested.keep_versions, base.keep_versions, 1, MAX_KEEP_VERSIONS)?,
         guard: Guard {
-            shrink_percent: percent("guard.shrink_percent", given.shrink, base.guard.shrink_percent, 100)?,
-            growth_percent: percent("guard.growth_percent", given.growth, base.guard.growth_percent, MAX_GROWTH)?,
+            shrink_percent: percent("guard.shrink_percent", requested.shrink, base.guard.shrink_percent, 100)?,
+            growth_percent: percent(
+                "guard.growth_percent",
+                requested.growth,
+                base.guard.growth_percent,
+                MAX_GROWTH_PERCENT,
+            )?,
         },
-        exemption_months: Months {
+        exemption_months: RelationshipMonths {
             purchase: bounded(
                 "exemption_months.purchase",
-                given.purchase_months,
+                requested.purchase_months,
                 base.exemption_months.purchase,
                 0,
-                MAX_MONTHS,
+                MAX_RELATIONSHIP_MONTHS,
             )?,
             inquiry: bounded(
                 "exemption_months.inquiry",
-                given.inquiry_months,
+                requested.inquiry_months,
                 base.exemption_months.inquiry,
                 0,
-                MAX_MONTHS,
+                MAX_RELATIONSHIP_MONTHS,
             )?,
         },
-        reading: reading(base, given, kind)?,
+        reading: merge_parse_settings(base, requested, kind)?,
         fetch,
-        rate_limit: bounded("rate_limit", given.rate_limit, base.rate_limit, 1, MAX_RATE)?,
-        sync_adds: sync_adds(given.sync_adds.unwrap_or(base.sync_adds), kind)?,
+        rate_limit: bounded("rate_limit", requested.rate_limit, base.rate_limit, 1, MAX_RATE_LIMIT)?,
+        sync_adds: check_sync_adds(requested.sync_adds.unwrap_or(base.sync_adds), kind)?,
         waivers: base.waivers.clone(),
         subscription: Subscription {
-            account: short_text("subscription_account", &given.subscription_account, &base.subscription.account)?,
-            accessed_by: short_text("accessed_by", &given.accessed_by, &base.subscription.accessed_by)?,
-            campaign: short_text("campaign", &given.campaign, &base.subscription.campaign)?,
+            account: merge_text("subscription_account", &requested.subscription_account, &base.subscription.account)?,
+            accessed_by: merge_text("accessed_by", &requested.accessed_by, &base.subscription.accessed_by)?,
+            campaign: merge_text("campaign", &requested.campaign, &base.subscription.campaign)?,
         },
     };
-    follow_place(base, given, kind, &mut settings);
-    match &given.waivers {
-        Some(given) => Ok(Settings { waivers: waivers::read(&given.waivers, kind, &settings)?, ..settings }),
+    update_jurisdiction_defaults(base, requested, kind, &mut settings);
+    match &requested.waivers {
+        Some(requested) => Ok(Settings { waivers: waivers::parse(&requested.waivers, kind, &settings)?, ..settings }),
         None => Ok(settings),
     }
 }
 
-fn short_text(field: &'static str, given: &Option<String>, base: &str) -> Result<String, Invalid> {
-    let text = given.as_deref().unwrap_or(base);
-    Invalid::limit(field, text, MAX_ID_BYTES).map(|()| text.to_owned())
+fn merge_text(field: &'static str, requested: &Option<String>, base: &str) -> Result<String, InvalidField> {
+    let text = requested.as_deref().unwrap_or(base);
+    InvalidField::check_len(field, text, MAX_ID_BYTES).map(|()| text.to_owned())
 }
 
-/// The greatest maximum age that a registry of this type can have.
-fn longest_age(kind: RegistryKind) -> u16 {
+/// Returns the upper bound of `max_age_days` for a registry type.
+fn max_age_limit(kind: RegistryKind) -> u16 {
     if let RegistryKind::LineType(file) = kind { file.max_age_days(MAX_AGE_DAYS) } else { MAX_AGE_DAYS }
 }
 
-/// Values that are still the defaults of the old country become those of the new one, such as after a change of `default_country`.
-fn follow_place(base: &Settings, given: &v1::RegistrySettings, kind: RegistryKind, settings: &mut Settings) {
-    let (old, new) = (base.clone().with_defaults_of_place(kind), settings.clone().with_defaults_of_place(kind));
-    if given.max_age_days.is_none() && base.max_age_days == old.max_age_days {
+/// Replaces values that still have the old jurisdiction's defaults with the new one's, such as after a change of
+/// `default_country`.
+fn update_jurisdiction_defaults(
+    base: &Settings,
+    requested: &v1::RegistrySettings,
+    kind: RegistryKind,
+    settings: &mut Settings,
+) {
+    let (old, new) = (base.clone().with_jurisdiction_defaults(kind), settings.clone().with_jurisdiction_defaults(kind));
+    if requested.max_age_days.is_none() && base.max_age_days == old.max_age_days {
         settings.max_age_days = new.max_age_days;
     }
-    if given.purchase_months.is_none() && base.exemption_months.purchase == old.exemption_months.purchase {
+    if requested.purchase_months.is_none() && base.exemption_months.purchase == old.exemption_months.purchase {
         settings.exemption_months.purchase = new.exemption_months.purchase;
     }
-    if given.inquiry_months.is_none() && base.exemption_months.inquiry == old.exemption_months.inquiry {
+    if requested.inquiry_months.is_none() && base.exemption_months.inquiry == old.exemption_months.inquiry {
         settings.exemption_months.inquiry = new.exemption_months.inquiry;
     }
 }
 
-/// The code for a jurisdiction that is given by name. A state's or a country's registry rejects one that is unknown, because its
-/// defaults would be those of US federal law.
-pub fn resolve_jurisdiction(kind: RegistryKind, text: &str) -> Result<String, Invalid> {
-    Invalid::limit("jurisdiction", text, MAX_JURISDICTION)?;
-    let is_known = Place::of_registry(kind, &Settings { jurisdiction: text.into(), ..Settings::default() }).is_some();
-    let (named, expected) = match kind {
+/// Converts a jurisdiction's name to its code. State and federal registries reject an unknown one, because they would
+/// get the defaults of US federal law.
+pub fn resolve_jurisdiction(kind: RegistryKind, text: &str) -> Result<String, InvalidField> {
+    InvalidField::check_len("jurisdiction", text, MAX_JURISDICTION_BYTES)?;
+    let is_known =
+        Jurisdiction::for_registry(kind, &Settings { jurisdiction: text.into(), ..Settings::default() }).is_some();
+    let (resolved, expected) = match kind {
         _ if is_known || text.trim().is_empty() => return Ok(text.into()),
         // Released clients send `US` by default.
         RegistryKind::State if text == "US" => return Ok(text.into()),
-        RegistryKind::State => (Place::state_named(text), "a state or province, such as FL, Florida or CA-ON"),
-        RegistryKind::Federal => (Place::country_named(text), "a country code, such as US, CA or GB"),
+        RegistryKind::State => (Jurisdiction::state_named(text), "a state or province, such as FL, Florida or CA-ON"),
+        RegistryKind::Federal => (Jurisdiction::country_named(text), "a country code, such as US, CA or GB"),
         _ => return Ok(text.into()),
     };
-    named.map(|place| place.to_string()).ok_or_else(|| Invalid::new("jurisdiction", format!("must be {expected}")))
+    resolved
+        .map(|jurisdiction| jurisdiction.to_string())
+        .ok_or_else(|| InvalidField::new("jurisdiction", format!("must be {expected}")))
 }
 
-/// Whether a key that was given for one place would now be sent to another one.
-pub fn moves(before: &Fetch, after: &Fetch) -> bool {
-    let elsewhere = |old: &str, new: &str| !new.is_empty() && place(old) != place(new);
-    // Keys are for the list's place; a look-up may be at that place too, or where it was before.
-    elsewhere(&before.url, &after.url)
-        || (elsewhere(&before.lookup_url, &after.lookup_url) && elsewhere(&after.url, &after.lookup_url))
+/// Returns whether the new URLs would send the stored API key to a different origin.
+pub fn changes_origin(before: &FetchSettings, after: &FetchSettings) -> bool {
+    let differs = |old: &str, new: &str| !new.is_empty() && origin(old) != origin(new);
+    // The key belongs to the list URL's origin. The lookup URL may use that origin, or keep its previous one.
+    differs(&before.url, &after.url)
+        || (differs(&before.lookup_url, &after.lookup_url) && differs(&after.url, &after.lookup_url))
 }
 
-/// Scheme and host of a URL.
-fn place(url: &str) -> &str {
-    let host = url.find("://").map_or(0, |at| at + 3);
-    let end = url[host..].find(['/', '?', '#']).map_or(url.len(), |at| host + at);
+/// Returns the scheme and authority of a URL.
+fn origin(url: &str) -> &str {
+    let host = url.find("://").map_or(0, |offset| offset + 3);
+    let end = url[host..].find(['/', '?', '#']).map_or(url.len(), |offset| host + offset);
     &url[..end]
 }
 
-fn reading(before: &Settings, given: &v1::RegistrySettings, kind: RegistryKind) -> Result<Reading, Invalid> {
+fn merge_parse_settings(
+    before: &Settings,
+    requested: &v1::RegistrySettings,
+    kind: RegistryKind,
+) -> Result<ParseSettings, InvalidField> {
     let base = &before.reading;
-    let format = match given.format.as_deref() {
+    let format = match requested.format.as_deref() {
         None => base.format,
         Some("") => None,
-        Some(word) => Some(word.parse().map_err(|why| Invalid::new("reading.format", format!("{why}")))?),
+        Some(name) => Some(name.parse().map_err(|error| InvalidField::new("reading.format", format!("{error}")))?),
     };
-    let mapping = match given.mapping.as_deref() {
+    let mapping = match requested.mapping.as_deref() {
         None => base.mapping.clone(),
         Some("") => String::new(),
-        Some(text) => normal(&request::mapping("reading.mapping", text)?),
+        Some(text) => canonical_json(&request::parse_mapping("reading.mapping", text)?),
     };
-    let csv_column = given.csv_column.clone().unwrap_or_else(|| base.csv_column.clone());
-    Invalid::limit("reading.csv_column", &csv_column, MAX_COLUMN)?;
-    let national_digits = match given.national_digits {
+    let csv_column = requested.csv_column.clone().unwrap_or_else(|| base.csv_column.clone());
+    InvalidField::check_len("reading.csv_column", &csv_column, MAX_COLUMN_NAME_BYTES)?;
+    let national_digits = match requested.national_digits {
         None => base.national_digits,
         Some(0) => None,
-        Some(_) => Some(bounded("reading.national_digits", given.national_digits, 0, 4, 14)?),
+        Some(_) => Some(bounded("reading.national_digits", requested.national_digits, 0, 4, 14)?),
     };
-    let default_country = bounded("reading.default_country", given.default_country, base.default_country, 1, 999)?;
-    let names = match given.file_names.as_deref() {
+    let default_country = bounded("reading.default_country", requested.default_country, base.default_country, 1, 999)?;
+    let names = match requested.file_names.as_deref() {
         None => base.names.clone(),
         Some("") => None,
-        Some(text) => Some(text.parse().map_err(|why| Invalid::new("reading.file_names", format!("{why}")))?),
+        Some(text) => Some(text.parse().map_err(|error| InvalidField::new("reading.file_names", format!("{error}")))?),
     };
-    let covers = match given.covers.as_deref() {
+    let covers = match requested.covers.as_deref() {
         None => base.covers.clone(),
         Some("") => None,
         Some(text) => {
-            let jurisdiction = given.jurisdiction.clone().unwrap_or_else(|| before.jurisdiction.clone());
-            let reading = Reading { default_country, ..Reading::default() };
-            Some(covers(text, kind, &Settings { jurisdiction, reading, ..Settings::default() })?)
+            let jurisdiction = requested.jurisdiction.clone().unwrap_or_else(|| before.jurisdiction.clone());
+            let reading = ParseSettings { default_country, ..ParseSettings::default() };
+            Some(parse_covers(text, kind, &Settings { jurisdiction, reading, ..Settings::default() })?)
         }
     };
-    Ok(Reading { format, mapping, csv_column, default_country, national_digits, names, covers })
+    Ok(ParseSettings { format, mapping, csv_column, default_country, national_digits, names, covers })
 }
 
-/// What the files of a registry cover, as it is set.
-fn covers(text: &str, kind: RegistryKind, settings: &Settings) -> Result<AreaSet, Invalid> {
-    let invalid = |why: String| Invalid::new("reading.covers", why);
-    Invalid::limit("reading.covers", text, MAX_COVERS)?;
-    if kind.is_live() {
+/// Parses the `covers` setting, which is the default coverage of a registry's files.
+fn parse_covers(text: &str, kind: RegistryKind, settings: &Settings) -> Result<AreaSet, InvalidField> {
+    let invalid = |error: String| InvalidField::new("reading.covers", error);
+    InvalidField::check_len("reading.covers", text, MAX_COVERS_BYTES)?;
+    if kind.is_internal() {
         return Err(invalid(format!(
             "a registry of type {kind} has no list files: its entries are added individually"
         )));
@@ -200,93 +214,103 @@ fn covers(text: &str, kind: RegistryKind, settings: &Settings) -> Result<AreaSet
         return Ok(AreaSet::All);
     }
     let parts: Vec<&str> = text.split(',').collect();
-    let regions = Regions::read(&parts, kind, settings).and_then(|regions| regions.within(kind, settings));
-    let regions = regions.map_err(|why| invalid(why.to_string()).with_code("invalid_area"))?;
-    Ok(if regions.whole { AreaSet::All } else { AreaSet::These(regions.areas) })
+    let regions = Regions::parse(&parts, kind, settings).and_then(|regions| regions.check_jurisdiction(kind, settings));
+    let regions = regions.map_err(|error| invalid(error.to_string()).with_code("invalid_area"))?;
+    Ok(if regions.whole_jurisdiction { AreaSet::All } else { AreaSet::These(regions.areas) })
 }
 
-/// The same mapping is always the same text.
-fn normal(mapping: &Mapping) -> String {
-    serde_json::to_string(mapping).expect("a mapping has only text for keys")
+/// Serializes a mapping so that equal mappings have equal text.
+fn canonical_json(mapping: &Mapping) -> String {
+    serde_json::to_string(mapping).expect("a mapping has only string keys")
 }
 
-fn fetch(base: Option<&Fetch>, given: &v1::RegistrySettings) -> Result<Option<Fetch>, Invalid> {
-    let before = |of: fn(&Fetch) -> &String| base.map(of).cloned().unwrap_or_default();
-    let url = given.url.clone().unwrap_or_else(|| before(|fetch| &fetch.url));
+fn merge_fetch_settings(
+    base: Option<&FetchSettings>,
+    requested: &v1::RegistrySettings,
+) -> Result<Option<FetchSettings>, InvalidField> {
+    let base_value = |field: fn(&FetchSettings) -> &String| base.map(field).cloned().unwrap_or_default();
+    let url = requested.url.clone().unwrap_or_else(|| base_value(|fetch| &fetch.url));
     if url.is_empty() {
-        for (field, said) in [("lookup_url", &given.lookup_url), ("api_key", &given.api_key)] {
-            if said.as_ref().is_some_and(|text| !text.is_empty()) {
-                return Err(Invalid::new(field, "requires a url"));
+        for (field, value) in [("lookup_url", &requested.lookup_url), ("api_key", &requested.api_key)] {
+            if value.as_ref().is_some_and(|text| !text.is_empty()) {
+                return Err(InvalidField::new(field, "requires a url"));
             }
         }
         return Ok(None);
     }
-    check_url("url", &url, &SCHEMES)?;
-    let lookup_url = given.lookup_url.clone().unwrap_or_else(|| before(|fetch| &fetch.lookup_url));
+    check_url("url", &url, &SOURCE_SCHEMES)?;
+    let lookup_url = requested.lookup_url.clone().unwrap_or_else(|| base_value(|fetch| &fetch.lookup_url));
     if !lookup_url.is_empty() {
         check_url("lookup_url", &lookup_url, &LOOKUP_SCHEMES)?;
-        if lookup_url.matches(NUMBER).count() != 1 || place(&lookup_url).contains(NUMBER) {
-            return Err(Invalid::new("lookup_url", format!("must contain {NUMBER} once, after the host")));
+        if lookup_url.matches(NUMBER_PLACEHOLDER).count() != 1 || origin(&lookup_url).contains(NUMBER_PLACEHOLDER) {
+            return Err(InvalidField::new(
+                "lookup_url",
+                format!("must contain {NUMBER_PLACEHOLDER} once, after the host"),
+            ));
         }
     }
-    Ok(Some(Fetch { url, lookup_url, key: base.and_then(|fetch| fetch.key.clone()) }))
+    Ok(Some(FetchSettings { url, lookup_url, key: base.and_then(|fetch| fetch.key.clone()) }))
 }
 
-fn check_url(field: &'static str, url: &str, schemes: &[&str]) -> Result<(), Invalid> {
-    Invalid::limit(field, url, MAX_URL)?;
-    let named = || Invalid::new(field, format!("must start with one of {}://", schemes.join("://, ")));
-    let (scheme, rest) = url.split_once("://").ok_or_else(named)?;
+fn check_url(field: &'static str, url: &str, schemes: &[&str]) -> Result<(), InvalidField> {
+    InvalidField::check_len(field, url, MAX_URL_BYTES)?;
+    let invalid_scheme = || InvalidField::new(field, format!("must start with one of {}://", schemes.join("://, ")));
+    let (scheme, rest) = url.split_once("://").ok_or_else(invalid_scheme)?;
     if !schemes.contains(&scheme) {
-        return Err(named());
+        return Err(invalid_scheme());
     }
     if !url.bytes().all(|byte| byte.is_ascii_graphic()) {
-        return Err(Invalid::new(field, "contains a character that is not allowed in a URL"));
+        return Err(InvalidField::new(field, "contains a character that is not allowed in a URL"));
     }
     let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
     if scheme == "file" {
         if !authority.is_empty() || rest.len() < 2 {
-            return Err(Invalid::new(field, "a directory needs an absolute path, such as file:///lists"));
+            return Err(InvalidField::new(field, "a directory needs an absolute path, such as file:///lists"));
         }
         return Ok(());
     }
     let (user, host) = authority.rsplit_once('@').unwrap_or(("", authority));
     if host.is_empty() || host.starts_with(':') {
-        return Err(Invalid::new(field, "has no host"));
+        return Err(InvalidField::new(field, "has no host"));
     }
     if user.contains(':') {
-        return Err(Invalid::new(field, "must not contain a password: set it as api_key, which is stored encrypted"));
+        return Err(InvalidField::new(
+            field,
+            "must not contain a password: set it as api_key, which is stored encrypted",
+        ));
     }
     Ok(())
 }
 
-fn schedule(
+fn merge_schedule(
     base: &Settings,
-    given: &v1::RegistrySettings,
-    fetch: Option<&Fetch>,
+    requested: &v1::RegistrySettings,
+    fetch: Option<&FetchSettings>,
     kind: RegistryKind,
     jurisdiction: &str,
-) -> Result<Option<Stored>, Invalid> {
-    let asked = given.schedule.as_ref().map(|asked| (asked.cron.trim(), asked.time_zone.trim()));
-    match (asked, fetch) {
+) -> Result<Option<StoredSchedule>, InvalidField> {
+    let spec = requested.schedule.as_ref().map(|spec| (spec.cron.trim(), spec.time_zone.trim()));
+    match (spec, fetch) {
         (Some(("", "")), _) => Ok(None),
-        (Some(_), None) => Err(Invalid::new("schedule", "requires a url")),
+        (Some(_), None) => Err(InvalidField::new("schedule", "requires a url")),
         (Some((cron, time_zone)), Some(_)) => {
-            Schedule::parse(cron, time_zone).map_err(|why| {
-                let field = if why == BadSchedule::Zone { "schedule.time_zone" } else { "schedule.cron" };
-                Invalid::new(field, why.to_string())
+            Schedule::parse(cron, time_zone).map_err(|error| {
+                let field =
+                    if error == ScheduleError::UnknownTimeZone { "schedule.time_zone" } else { "schedule.cron" };
+                InvalidField::new(field, error.to_string())
             })?;
-            Ok(Some(Stored { cron: cron.into(), time_zone: time_zone.into() }))
+            Ok(Some(StoredSchedule { cron: cron.into(), time_zone: time_zone.into() }))
         }
         (None, None) => Ok(None),
-        // What begins to be fetched is fetched at the usual time.
-        (None, Some(_)) if base.fetch.is_none() => Ok(Some(schedule::usual(kind, jurisdiction))),
+        // A registry that gains a source URL gets the default schedule.
+        (None, Some(_)) if base.fetch.is_none() => Ok(Some(schedule::default_for(kind, jurisdiction))),
         (None, Some(_)) => Ok(base.schedule.clone()),
     }
 }
 
-fn sync_adds(given: bool, kind: RegistryKind) -> Result<bool, Invalid> {
-    if given && !kind.takes_additions() {
-        return Err(Invalid::new(
+fn check_sync_adds(requested: bool, kind: RegistryKind) -> Result<bool, InvalidField> {
+    if requested && !kind.accepts_additions() {
+        return Err(InvalidField::new(
             "sync_adds",
             format!(
                 "not allowed for a registry of type {kind}: its lists always replace the area codes that they cover"
@@ -294,27 +318,27 @@ fn sync_adds(given: bool, kind: RegistryKind) -> Result<bool, Invalid> {
         )
         .with_code("not_for_registry_type"));
     }
-    Ok(given)
+    Ok(requested)
 }
 
-fn bounded<T>(field: &'static str, given: Option<u32>, base: T, min: T, max: T) -> Result<T, Invalid>
+fn bounded<T>(field: &'static str, requested: Option<u32>, base: T, min: T, max: T) -> Result<T, InvalidField>
 where
     T: Copy + PartialOrd + std::fmt::Display + TryFrom<u32>,
 {
-    let Some(given) = given else {
+    let Some(requested) = requested else {
         return Ok(base);
     };
-    let fits = T::try_from(given).ok().filter(|value| min <= *value && *value <= max);
-    fits.ok_or_else(|| Invalid::new(field, format!("must be {min} to {max}")))
+    let in_range = T::try_from(requested).ok().filter(|value| min <= *value && *value <= max);
+    in_range.ok_or_else(|| InvalidField::new(field, format!("must be {min} to {max}")))
 }
 
 fn percent(
     field: &'static str,
-    given: Option<v1::Percent>,
+    requested: Option<v1::Percent>,
     base: Option<u32>,
     max: u32,
-) -> Result<Option<u32>, Invalid> {
-    match given {
+) -> Result<Option<u32>, InvalidField> {
+    match requested {
         None => Ok(base),
         Some(v1::Percent { limit: None }) => Ok(None),
         Some(v1::Percent { limit }) => bounded(field, limit, 0, 0, max).map(Some),

@@ -1,21 +1,21 @@
-//! Registries against a cluster that answers on demand.
+//! Tests of registry operations against an in-memory cluster with fault injection.
 
 use std::collections::BTreeSet;
 
 use dnc_clock as clock;
-use dnc_cluster::testing::{Fake, Lost};
+use dnc_cluster::testing::{FakeCluster, ProposalLoss};
 use dnc_core::catalog::{Change, Decision, NewRegistry};
 use dnc_core::registry::{
     Content, Coverage, LoadReport, MAX_LIST_AGE_DAYS, RegistryKind, Settings, Source, VersionState,
 };
-use dnc_core::tenant::{AreaSet, DEFAULT_TENANT_ID, Requires, Terms};
+use dnc_core::tenant::{AreaSet, DEFAULT_TENANT_ID, ListTerms, RequiredCoverage};
 use dnc_optouts::suppress::{Addition, Suppressions};
 use dnc_proto::v1::{CreateRegistryRequest, RegistrySettings, UpdateRegistryRequest, Waiver, Waivers};
 
 use super::*;
 use crate::test_secrets as secrets;
 
-fn new(name: &str, kind: &str) -> CreateRegistryRequest {
+fn create_request(name: &str, kind: &str) -> CreateRegistryRequest {
     CreateRegistryRequest {
         name: name.into(),
         r#type: kind.into(),
@@ -30,236 +30,239 @@ fn with_key(name: &str, key: &str) -> CreateRegistryRequest {
         api_key: Some(key.into()),
         ..RegistrySettings::default()
     };
-    CreateRegistryRequest { settings: Some(settings), ..new(name, "state") }
+    CreateRegistryRequest { settings: Some(settings), ..create_request(name, "state") }
 }
 
-fn update(registry: &str, edition: u64, settings: RegistrySettings) -> UpdateRegistryRequest {
+fn update_request(registry: &str, edition: u64, settings: RegistrySettings) -> UpdateRegistryRequest {
     UpdateRegistryRequest { registry: registry.into(), edition, settings: Some(settings), replace: false }
 }
 
-fn days(days: u32) -> RegistrySettings {
+fn max_age(days: u32) -> RegistrySettings {
     RegistrySettings { max_age_days: Some(days), ..RegistrySettings::default() }
 }
 
-fn room(fake: &Fake) -> Registries {
+fn service(fake: &FakeCluster) -> Registries {
     Registries::new(fake.shared(), secrets(7))
 }
 
 #[tokio::test]
-async fn a_registry_is_made_once_however_often_it_is_asked_for() {
-    let fake = Fake::founded();
-    let registries = room(&fake);
-    let made = registries.create(new("tx", "state")).await.expect("made");
-    assert_eq!(made.registry().settings, Settings::usual(RegistryKind::State, "TX"));
-    assert_eq!(fake.barriers(), [made.known.catalog.revision]);
-    let again = registries.create(new("tx", "state")).await.expect("found");
-    assert_eq!(made.registry(), again.registry());
-    let other = registries.create(new("tx", "partner")).await;
-    assert_eq!(other.expect_err("taken").kind(), Kind::Exists);
+async fn create_is_idempotent() {
+    let fake = FakeCluster::bootstrapped();
+    let registries = service(&fake);
+    let created = registries.create(create_request("tx", "state")).await.expect("created");
+    assert_eq!(created.registry().settings, Settings::defaults_for(RegistryKind::State, "TX"));
+    assert_eq!(fake.barriers(), [created.snapshot.catalog.revision]);
+    let retried = registries.create(create_request("tx", "state")).await.expect("registry exists");
+    assert_eq!(created.registry(), retried.registry());
+    let other = registries.create(create_request("tx", "partner")).await;
+    assert_eq!(other.expect_err("the name is taken").kind(), FailureKind::Exists);
     assert!(registries.get("tx").await.is_ok());
-    assert_eq!(registries.get(&made.id.to_string()).await.expect("found").registry().name, "tx");
+    assert_eq!(registries.get(&created.id.to_string()).await.expect("registry exists").registry().name, "tx");
 }
 
 #[tokio::test]
-async fn a_registry_of_before_there_were_defaults_for_states_is_the_same_one() {
-    let fake = Fake::founded();
-    let registries = room(&fake);
-    let usual = Settings::usual(RegistryKind::State, "TX");
-    assert_ne!(usual.max_age_days, MAX_LIST_AGE_DAYS);
-    let settings = Settings { max_age_days: MAX_LIST_AGE_DAYS, ..usual };
+async fn create_matches_registry_with_legacy_defaults() {
+    let fake = FakeCluster::bootstrapped();
+    let registries = service(&fake);
+    let defaults = Settings::defaults_for(RegistryKind::State, "TX");
+    assert_ne!(defaults.max_age_days, MAX_LIST_AGE_DAYS);
+    let settings = Settings { max_age_days: MAX_LIST_AGE_DAYS, ..defaults };
     let old = NewRegistry { name: "tx".into(), kind: RegistryKind::State, owner: None, settings, now_ms: 1 };
     fake.change(Change::CreateRegistry(old));
-    let found = registries.create(new("tx", "state")).await.expect("found");
-    assert_eq!(found.registry().settings.max_age_days, MAX_LIST_AGE_DAYS);
-    let other = CreateRegistryRequest { max_age_days: 40, ..new("tx", "state") };
-    assert_eq!(registries.create(other).await.expect_err("not the same").kind(), Kind::Exists);
+    let current = registries.create(create_request("tx", "state")).await.expect("registry exists");
+    assert_eq!(current.registry().settings.max_age_days, MAX_LIST_AGE_DAYS);
+    let other = CreateRegistryRequest { max_age_days: 40, ..create_request("tx", "state") };
+    assert_eq!(registries.create(other).await.expect_err("the settings differ").kind(), FailureKind::Exists);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_registry_that_is_not_there_is_not_found() {
-    let registries = room(&Fake::founded());
-    for named in ["tx", "77", "", "99999999999"] {
-        assert_eq!(registries.get(named).await.expect_err(named).kind(), Kind::NotFound);
+async fn unknown_registry_returns_not_found() {
+    let registries = service(&FakeCluster::bootstrapped());
+    for name_or_id in ["tx", "77", "", "99999999999"] {
+        assert_eq!(registries.get(name_or_id).await.expect_err(name_or_id).kind(), FailureKind::NotFound);
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn every_bad_field_is_refused_by_name() {
-    let registries = room(&Fake::founded());
-    for (field, new) in [
-        ("name", new("Bad Name", "state")),
-        ("type", new("tx", "county")),
-        ("jurisdiction", CreateRegistryRequest { jurisdiction: "x".repeat(65), ..new("tx", "state") }),
-        ("max_age_days", CreateRegistryRequest { max_age_days: 367, ..new("tx", "state") }),
-        ("owner", CreateRegistryRequest { owner: "nobody".into(), ..new("tx", "state") }),
+async fn error_names_the_invalid_field() {
+    let registries = service(&FakeCluster::bootstrapped());
+    for (field, request) in [
+        ("name", create_request("Bad Name", "state")),
+        ("type", create_request("tx", "county")),
+        ("jurisdiction", CreateRegistryRequest { jurisdiction: "x".repeat(65), ..create_request("tx", "state") }),
+        ("max_age_days", CreateRegistryRequest { max_age_days: 367, ..create_request("tx", "state") }),
+        ("owner", CreateRegistryRequest { owner: "nobody".into(), ..create_request("tx", "state") }),
     ] {
-        let error = registries.create(new).await.expect_err(field);
-        assert!(matches!(&error, Error::Invalid(why) if why.field == field), "{error}");
+        let error = registries.create(request).await.expect_err(field);
+        assert!(matches!(&error, Error::Invalid(invalid) if invalid.field == field), "{error}");
     }
 }
 
 #[tokio::test]
-async fn an_unconfirmed_proposal_is_unavailable_and_can_be_repeated() {
-    let fake = Fake::founded();
-    fake.lose_meta(1);
-    let registries = room(&fake);
-    let error = registries.create(new("tx", "state")).await;
-    assert_eq!(error.expect_err("lost").kind(), Kind::Unavailable);
-    registries.create(new("tx", "state")).await.expect("made");
+async fn lost_proposal_is_unavailable_and_can_be_retried() {
+    let fake = FakeCluster::bootstrapped();
+    fake.lose_next_proposals(1);
+    let registries = service(&fake);
+    let error = registries.create(create_request("tx", "state")).await;
+    assert_eq!(error.expect_err("the proposal was lost").kind(), FailureKind::Unavailable);
+    registries.create(create_request("tx", "state")).await.expect("created");
 }
 
 #[tokio::test]
-async fn a_key_is_sealed_for_its_registry_and_a_repeated_request_finds_it() {
-    let fake = Fake::founded();
-    let registries = room(&fake);
-    let made = registries.create(with_key("tx", "hush")).await.expect("made");
-    let sealed = |found: &Found| found.registry().settings.fetch.clone().expect("fetched").key.expect("a key");
-    assert_eq!(secrets(7).open(made.id, &sealed(&made)).as_deref(), Ok("hush"));
-    let again = registries.create(with_key("tx", "hush")).await.expect("found");
-    assert_eq!(made.registry(), again.registry());
+async fn api_key_is_encrypted_and_compared_on_retry() {
+    let fake = FakeCluster::bootstrapped();
+    let registries = service(&fake);
+    let created = registries.create(with_key("tx", "hush")).await.expect("created");
+    let encrypted = |current: &RegistryRef| {
+        current.registry().settings.fetch.clone().expect("fetch settings").key.expect("stored key")
+    };
+    assert_eq!(secrets(7).open(created.id, &encrypted(&created)).as_deref(), Ok("hush"));
+    let retried = registries.create(with_key("tx", "hush")).await.expect("registry exists");
+    assert_eq!(created.registry(), retried.registry());
     let other = registries.create(with_key("tx", "loud")).await;
-    assert_eq!(other.expect_err("another key").kind(), Kind::Exists);
-    assert!(!format!("{:?}", fake.known().catalog).contains("hush"));
+    assert_eq!(other.expect_err("the key differs").kind(), FailureKind::Exists);
+    assert!(!format!("{:?}", fake.snapshot().catalog).contains("hush"));
 }
 
 #[tokio::test]
-async fn a_registry_whose_key_was_not_stored_in_time_gets_it_when_the_request_is_repeated() {
-    let fake = Fake::founded();
-    fake.lose_proposals(|change| matches!(change, Change::UpdateRegistry { .. }).then_some(Lost::Before));
-    let registries = room(&fake);
-    registries.create(with_key("tx", "hush")).await.expect_err("lost");
+async fn retried_create_stores_the_missing_api_key() {
+    let fake = FakeCluster::bootstrapped();
+    fake.lose_proposals(|change| matches!(change, Change::UpdateRegistry { .. }).then_some(ProposalLoss::Request));
+    let registries = service(&fake);
+    registries.create(with_key("tx", "hush")).await.expect_err("the proposal was lost");
     fake.lose_proposals(|_| None);
-    let made = registries.create(with_key("tx", "hush")).await.expect("made");
-    assert!(made.registry().settings.fetch.as_ref().is_some_and(|fetch| fetch.key.is_some()));
+    let created = registries.create(with_key("tx", "hush")).await.expect("created");
+    assert!(created.registry().settings.fetch.as_ref().is_some_and(|fetch| fetch.key.is_some()));
 }
 
 #[tokio::test]
-async fn without_a_secret_key_a_providers_key_is_refused_and_nothing_is_made() {
-    let fake = Fake::founded();
+async fn api_key_is_rejected_without_an_encryption_key() {
+    let fake = FakeCluster::bootstrapped();
     let registries = Registries::new(fake.shared(), Secrets::default());
-    let error = registries.create(with_key("tx", "hush")).await.expect_err("no key");
-    assert!(matches!(&error, Error::Invalid(why) if why.field == "api_key"), "{error}");
-    assert!(fake.known().catalog.registry_named("tx").is_none());
+    let error = registries.create(with_key("tx", "hush")).await.expect_err("no encryption key");
+    assert!(matches!(&error, Error::Invalid(invalid) if invalid.field == "api_key"), "{error}");
+    assert!(fake.snapshot().catalog.registry_named("tx").is_none());
 }
 
 #[tokio::test]
-async fn a_key_does_not_follow_to_another_host_unless_it_is_given_again() {
-    let registries = room(&Fake::founded());
-    registries.create(with_key("tx", "hush")).await.expect("made");
+async fn changing_the_host_requires_the_api_key_again() {
+    let registries = service(&FakeCluster::bootstrapped());
+    registries.create(with_key("tx", "hush")).await.expect("created");
     let moved = RegistrySettings { url: Some("https://other.example/tx".into()), ..RegistrySettings::default() };
-    let error = registries.update(update("tx", 0, moved.clone())).await.expect_err("moved");
-    assert!(matches!(&error, Error::Invalid(why) if why.field == "api_key"), "{error}");
-    let given = RegistrySettings { api_key: Some("new".into()), ..moved };
-    let found = registries.update(update("tx", 0, given)).await.expect("moved");
-    let sealed = found.registry().settings.fetch.clone().expect("fetched").key.expect("a key");
-    assert_eq!(secrets(7).open(found.id, &sealed).as_deref(), Ok("new"));
+    let error = registries.update(update_request("tx", 0, moved.clone())).await.expect_err("host change");
+    assert!(matches!(&error, Error::Invalid(invalid) if invalid.field == "api_key"), "{error}");
+    let with_new_key = RegistrySettings { api_key: Some("new".into()), ..moved };
+    let current = registries.update(update_request("tx", 0, with_new_key)).await.expect("host change");
+    let encrypted = current.registry().settings.fetch.clone().expect("fetch settings").key.expect("stored key");
+    assert_eq!(secrets(7).open(current.id, &encrypted).as_deref(), Ok("new"));
 }
 
 #[tokio::test]
-async fn an_update_changes_what_it_gives_and_a_repeated_one_nothing() {
-    let fake = Fake::founded();
-    let registries = room(&fake);
-    let before = registries.create(with_key("tx", "hush")).await.expect("made").registry().clone();
-    let after = registries.update(update("tx", before.edition, days(28))).await.expect("changed");
+async fn update_is_partial_and_idempotent() {
+    let fake = FakeCluster::bootstrapped();
+    let registries = service(&fake);
+    let before = registries.create(with_key("tx", "hush")).await.expect("created").registry().clone();
+    let after = registries.update(update_request("tx", before.edition, max_age(28))).await.expect("changed");
     let mut expected = before.settings.clone();
     expected.max_age_days = 28;
     assert_eq!(after.registry().settings, expected);
-    assert_eq!(fake.barriers().last(), Some(&after.known.catalog.revision));
-    let again = registries.update(update("tx", before.edition, days(28))).await.expect("the same");
-    assert_eq!(again.registry(), after.registry());
-    let late = registries.update(update("tx", before.edition, days(21))).await;
-    assert_eq!(late.expect_err("overtaken").kind(), Kind::Aborted);
-    let anyhow = registries.update(update("tx", 0, days(21))).await.expect("changed");
-    assert_eq!(anyhow.registry().settings.max_age_days, 21);
+    assert_eq!(fake.barriers().last(), Some(&after.snapshot.catalog.revision));
+    let retried =
+        registries.update(update_request("tx", before.edition, max_age(28))).await.expect("the retry should succeed");
+    assert_eq!(retried.registry(), after.registry());
+    let conflict = registries.update(update_request("tx", before.edition, max_age(21))).await;
+    assert_eq!(conflict.expect_err("stale edition").kind(), FailureKind::Aborted);
+    let unconditional = registries.update(update_request("tx", 0, max_age(21))).await.expect("changed");
+    assert_eq!(unconditional.registry().settings.max_age_days, 21);
 }
 
 #[tokio::test]
-async fn a_whole_update_gives_defaults_to_what_it_leaves_out_and_keeps_the_key() {
-    let registries = room(&Fake::founded());
-    let made = registries.create(with_key("tx", "hush")).await.expect("made").registry().clone();
-    registries.update(update("tx", 0, days(7))).await.expect("changed");
+async fn replace_resets_omitted_settings_but_keeps_the_key() {
+    let registries = service(&FakeCluster::bootstrapped());
+    let created = registries.create(with_key("tx", "hush")).await.expect("created").registry().clone();
+    registries.update(update_request("tx", 0, max_age(7))).await.expect("changed");
     let url = RegistrySettings { url: Some("https://lists.example/tx".into()), ..RegistrySettings::default() };
-    let whole = UpdateRegistryRequest { replace: true, ..update("tx", 0, url) };
-    let changed = registries.update(whole).await.expect("changed");
+    let replacement = UpdateRegistryRequest { replace: true, ..update_request("tx", 0, url) };
+    let changed = registries.update(replacement).await.expect("changed");
     let settings = &changed.registry().settings;
     assert_eq!((settings.max_age_days, settings.jurisdiction.as_str()), (MAX_LIST_AGE_DAYS, ""));
-    assert_eq!(settings.fetch, made.settings.fetch);
+    assert_eq!(settings.fetch, created.settings.fetch);
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_given_is_never_laid_over_an_older_edition_than_the_caller_saw() {
-    let registries = room(&Fake::founded());
-    registries.create(new("tx", "state")).await.expect("made");
-    let late = registries.update(update("tx", 9, days(7))).await;
-    assert_eq!(late.expect_err("not known here").kind(), Kind::Aborted);
+async fn update_is_not_applied_to_an_older_edition() {
+    let registries = service(&FakeCluster::bootstrapped());
+    registries.create(create_request("tx", "state")).await.expect("created");
+    let conflict = registries.update(update_request("tx", 9, max_age(7))).await;
+    assert_eq!(conflict.expect_err("the edition is newer than the catalog's").kind(), FailureKind::Aborted);
 }
 
 #[tokio::test]
-async fn a_registry_that_holds_suppressions_or_is_required_is_not_retired() {
-    let fake = Fake::founded();
-    let registries = room(&fake);
+async fn nonempty_or_required_registry_cannot_be_retired() {
+    let fake = FakeCluster::bootstrapped();
+    let registries = service(&fake);
     let suppressions = Suppressions::new(fake.shared(), std::time::Duration::from_secs(1));
     let addition = Addition { phone_number: "2015550100".into(), reason: "r".into(), ..Addition::default() };
     suppressions.add(DEFAULT_TENANT_ID, addition).await.expect("added");
-    let error = registries.retire("internal").await.expect_err("holds");
-    assert!(matches!(error, Error::HoldsLive(1)) && error.kind() == Kind::Precondition, "{error}");
+    let error = registries.retire("internal").await.expect_err("the registry has an opt-out");
+    assert!(matches!(error, Error::HasOptOuts(1)) && error.kind() == FailureKind::Precondition, "{error}");
 
-    let made = registries.create(new("tx", "state")).await.expect("made");
-    let requires = Requires { registries: [(made.id, AreaSet::All)].into(), ..Requires::default() };
-    fake.change(Change::CreateTenant { name: "acme".into(), terms: Terms { requires, ..Terms::everything() } });
+    let created = registries.create(create_request("tx", "state")).await.expect("created");
+    let requires = RequiredCoverage { registries: [(created.id, AreaSet::All)].into(), ..RequiredCoverage::default() };
+    fake.change(Change::CreateTenant { name: "acme".into(), terms: ListTerms { requires, ..ListTerms::everything() } });
     let error = registries.retire("tx").await.expect_err("required");
-    assert_eq!(error.kind(), Kind::Precondition);
+    assert_eq!(error.kind(), FailureKind::Precondition);
     assert!(error.to_string().contains("acme"), "{error}");
-    assert!(!registries.get("tx").await.expect("found").registry().retired);
+    assert!(!registries.get("tx").await.expect("registry exists").registry().retired);
 }
 
 #[tokio::test]
-async fn a_retired_registry_stays_so_and_changes_no_more() {
-    let fake = Fake::founded();
-    fake.registry("opt-outs", RegistryKind::Internal);
-    let registries = room(&fake);
+async fn retire_is_idempotent_and_blocks_updates() {
+    let fake = FakeCluster::bootstrapped();
+    fake.create_registry("opt-outs", RegistryKind::Internal);
+    let registries = service(&fake);
     let retired = registries.retire("opt-outs").await.expect("retired");
     assert!(retired.registry().retired);
-    assert_eq!(fake.barriers().last(), Some(&retired.known.catalog.revision));
-    let again = registries.retire("opt-outs").await.expect("still");
-    assert_eq!(again.registry(), retired.registry());
-    let error = registries.update(update("opt-outs", 0, days(7))).await.expect_err("retired");
-    assert_eq!(error.kind(), Kind::Precondition);
+    assert_eq!(fake.barriers().last(), Some(&retired.snapshot.catalog.revision));
+    let retried = registries.retire("opt-outs").await.expect("the retry should succeed");
+    assert_eq!(retried.registry(), retired.registry());
+    let error = registries.update(update_request("opt-outs", 0, max_age(7))).await.expect_err("retired");
+    assert_eq!(error.kind(), FailureKind::Precondition);
 }
 
 #[tokio::test]
-async fn when_the_shards_cannot_say_what_a_registry_holds_it_is_not_retired() {
-    let fake = Fake::founded();
+async fn retire_fails_if_opt_outs_cannot_be_counted() {
+    let fake = FakeCluster::bootstrapped();
     fake.lose_queries();
-    let registries = room(&fake);
-    let error = registries.retire("internal").await.expect_err("not known");
-    assert_eq!(error.kind(), Kind::Unavailable);
-    assert!(!fake.known().catalog.registry_named("internal").expect("there").retired);
+    let registries = service(&fake);
+    let error = registries.retire("internal").await.expect_err("the count should fail");
+    assert_eq!(error.kind(), FailureKind::Unavailable);
+    assert!(!fake.snapshot().catalog.registry_named("internal").expect("registry exists").retired);
 }
 
 #[tokio::test]
-async fn a_change_that_is_not_confirmed_everywhere_says_so_and_is_confirmed_when_repeated() {
-    let fake = Fake::founded();
+async fn unconfirmed_change_is_reported_and_confirmed_on_retry() {
+    let fake = FakeCluster::bootstrapped();
     fake.lose_barriers();
-    let registries = room(&fake);
-    let error = registries.create(new("tx", "state")).await.expect_err("no barrier");
-    assert!(error.to_string().contains("decided") && error.kind() == Kind::Unavailable, "{error}");
-    assert!(fake.known().catalog.registry_named("tx").is_some());
-    fake.find_barriers();
-    let made = registries.create(new("tx", "state")).await.expect("confirmed");
-    assert_eq!(fake.barriers(), [made.known.catalog.revision]);
+    let registries = service(&fake);
+    let error = registries.create(create_request("tx", "state")).await.expect_err("the barrier should fail");
+    assert!(error.to_string().contains("decided") && error.kind() == FailureKind::Unavailable, "{error}");
+    assert!(fake.snapshot().catalog.registry_named("tx").is_some());
+    fake.restore_barriers();
+    let created = registries.create(create_request("tx", "state")).await.expect("confirmed");
+    assert_eq!(fake.barriers(), [created.snapshot.catalog.revision]);
 }
 
-/// Loads a list of one area.
-fn load(fake: &Fake, registry: RegistryId, area: &str) {
+/// Activates a version that covers one area.
+fn activate_list(fake: &FakeCluster, registry: RegistryId, area: &str) {
     let Decision::Version { id: version, .. } = fake.change(Change::BeginVersion { registry, load: 1, now_ms: 5 })
     else {
-        panic!("no version");
+        panic!("expected a new version");
     };
     let source =
         Source { list_date: clock::now().today, file: "x.txt".into(), sha256: [1; 32], numbers: 5, changed: None };
     let content = Content {
-        coverage: Coverage::Areas([(area.parse().expect("an area"), source)].into()),
+        coverage: Coverage::Areas([(area.parse().expect("valid area code"), source)].into()),
         numbers: 5,
         by_area: Default::default(),
         checksum: 0,
@@ -271,69 +274,75 @@ fn load(fake: &Fake, registry: RegistryId, area: &str) {
     fake.change(Change::Activate { registry, version, from: None, now_ms: 9 });
 }
 
-fn notes(found: &Found) -> Vec<String> {
-    let (catalog, registry) = (&found.known.catalog, found.registry());
-    dnc_api::messages::released_notes(&gaps::notes(registry, &gaps::uncovered(catalog, registry), clock::now().today))
+fn notes(current: &RegistryRef) -> Vec<String> {
+    let (catalog, registry) = (&current.snapshot.catalog, current.registry());
+    dnc_api::messages::legacy_notes(&gaps::notes(registry, &gaps::uncovered(catalog, registry), clock::now().today))
 }
 
 #[tokio::test]
 async fn the_note_on_an_expired_list_names_only_the_expired_area_codes() {
-    let fake = Fake::founded();
-    let registries = room(&fake);
-    let made = registries.create(new("tx", "state")).await.expect("made");
-    load(&fake, made.id, "512");
-    let mut registry = registries.get("tx").await.expect("found").registry().clone();
+    let fake = FakeCluster::bootstrapped();
+    let registries = service(&fake);
+    let created = registries.create(create_request("tx", "state")).await.expect("created");
+    activate_list(&fake, created.id, "512");
+    let mut registry = registries.get("tx").await.expect("registry exists").registry().clone();
     let today = clock::now().today;
-    assert!(dnc_api::messages::released_notes(&gaps::notes(&registry, &[], today)).is_empty());
+    assert!(dnc_api::messages::legacy_notes(&gaps::notes(&registry, &[], today)).is_empty());
     let version = registry.versions.values_mut().next_back().expect("a version");
     let VersionState::Sealed(content) = &mut version.state else { panic!("not sealed") };
     let Coverage::Areas(areas) = &mut content.coverage else { panic!("no areas") };
     let current = areas.values().next().expect("a source").clone();
-    areas.insert("214".parse().expect("an area"), Source { list_date: jiff::civil::date(2020, 1, 1), ..current });
-    let notes = dnc_api::messages::released_notes(&gaps::notes(&registry, &[], today)).concat();
+    areas.insert(
+        "214".parse().expect("valid area code"),
+        Source { list_date: jiff::civil::date(2020, 1, 1), ..current },
+    );
+    let notes = dnc_api::messages::legacy_notes(&gaps::notes(&registry, &[], today)).concat();
     assert!(notes.contains("2020-01-01: numbers in 214 are UNKNOWN"), "{notes}");
 }
 
 #[tokio::test]
-async fn whoever_changes_a_registry_is_told_which_numbers_are_unknown_by_it() {
-    let fake = Fake::founded();
-    let registries = room(&fake);
-    let made = registries.create(new("tx", "state")).await.expect("made");
-    let [note] = &notes(&made)[..] else { panic!("one note") };
+async fn registry_changes_report_coverage_gaps() {
+    let fake = FakeCluster::bootstrapped();
+    let registries = service(&fake);
+    let created = registries.create(create_request("tx", "state")).await.expect("created");
+    let [note] = &notes(&created)[..] else { panic!("expected exactly 1 note") };
     assert!(note.contains("numbers in US-TX") && note.contains("dnc import --registry tx"), "{note}");
-    load(&fake, made.id, "512");
-    let found = registries.get("tx").await.expect("found");
-    assert!(!gaps::uncovered(&found.known.catalog, found.registry()).contains(&"512".parse().expect("an area")));
-    let off = RegistrySettings { enabled: Some(false), ..RegistrySettings::default() };
-    let disabled = registries.update(update("tx", 0, off)).await.expect("disabled");
+    activate_list(&fake, created.id, "512");
+    let current = registries.get("tx").await.expect("registry exists");
+    assert!(
+        !gaps::uncovered(&current.snapshot.catalog, current.registry())
+            .contains(&"512".parse().expect("valid area code"))
+    );
+    let disable = RegistrySettings { enabled: Some(false), ..RegistrySettings::default() };
+    let disabled = registries.update(update_request("tx", 0, disable)).await.expect("disabled");
     assert!(notes(&disabled)[0].contains("--enabled true"), "{:?}", notes(&disabled));
     assert!(notes(&registries.retire("tx").await.expect("retired")).is_empty());
 }
 
 #[tokio::test]
-async fn a_waiver_ends_where_a_registry_covers_again_when_it_is_enabled() {
-    let fake = Fake::founded();
-    let registries = room(&fake);
-    let made = registries.create(new("partners", "partner")).await.expect("made");
-    load(&fake, made.id, "512");
+async fn enabling_revokes_waivers_for_covered_areas() {
+    let fake = FakeCluster::bootstrapped();
+    let registries = service(&fake);
+    let created = registries.create(create_request("partners", "partner")).await.expect("created");
+    activate_list(&fake, created.id, "512");
     let waiver = Waiver {
         all: false,
         areas: vec!["512".into(), "214".into()],
         except: Vec::new(),
         because: "no calls there".into(),
     };
-    let off = RegistrySettings {
+    let disable = RegistrySettings {
         enabled: Some(false),
         waivers: Some(Waivers { waivers: vec![waiver] }),
         ..RegistrySettings::default()
     };
-    let waived = |found: &Found, area: &str| {
-        let area = area.parse().expect("an area");
-        found.registry().settings.waivers.iter().any(|waiver| waiver.contains(area))
+    let waived = |current: &RegistryRef, area: &str| {
+        let area = area.parse().expect("valid area code");
+        current.registry().settings.waivers.iter().any(|waiver| waiver.contains(area))
     };
-    let disabled = registries.update(update("partners", 0, off)).await.expect("disabled");
+    let disabled = registries.update(update_request("partners", 0, disable)).await.expect("disabled");
     assert!(waived(&disabled, "512") && waived(&disabled, "214") && notes(&disabled).is_empty());
-    let on = RegistrySettings { enabled: Some(true), ..RegistrySettings::default() };
-    let enabled = registries.update(update("partners", 0, on)).await.expect("enabled");
+    let enable = RegistrySettings { enabled: Some(true), ..RegistrySettings::default() };
+    let enabled = registries.update(update_request("partners", 0, enable)).await.expect("enabled");
     assert!(!waived(&enabled, "512") && waived(&enabled, "214"));
 }

@@ -1,95 +1,96 @@
-//! Waivers as requests give them: areas and places by their names, and a reason that cannot be left out.
+//! Parses the waivers in a request. A waiver records, with a mandatory reason, that a registry need not cover certain
+//! area codes, states or countries.
 
 use std::collections::BTreeSet;
 
-use dnc_core::failure::Invalid;
+use dnc_core::failure::InvalidField;
 use dnc_core::place::Regions;
 use dnc_core::registry::{MAX_WAIVERS, RegistryKind, Settings, Waiver};
 use dnc_core::tenant::AreaSet;
 use dnc_proto::v1;
 
-/// The field that these are given in.
+/// The request field that errors refer to.
 const FIELD: &str = "waivers";
-/// Longest reason, bytes.
-const MAX_BECAUSE: usize = 256;
+const MAX_REASON_BYTES: usize = 256;
 
-/// Reads the waivers of a registry of this kind. One that is given twice, or that leaves nothing out, is not kept.
-pub fn read(given: &[v1::Waiver], kind: RegistryKind, settings: &Settings) -> Result<Vec<Waiver>, Invalid> {
-    if kind.is_live() && !given.is_empty() {
-        return Err(Invalid::new(
+/// Parses and validates a registry's waivers, dropping duplicate and empty ones.
+pub fn parse(requested: &[v1::Waiver], kind: RegistryKind, settings: &Settings) -> Result<Vec<Waiver>, InvalidField> {
+    if kind.is_internal() && !requested.is_empty() {
+        return Err(InvalidField::new(
             FIELD,
             format!("a registry of type {kind} covers no area codes, so there is nothing to waive"),
         )
         .with_code("not_for_registry_type"));
     }
     let mut waivers = Vec::new();
-    for waiver in given {
-        let waiver = one(waiver, kind, settings)?;
-        if !waiver.is_over() && !waivers.contains(&waiver) {
+    for waiver in requested {
+        let waiver = parse_one(waiver, kind, settings)?;
+        if !waiver.is_empty() && !waivers.contains(&waiver) {
             waivers.push(waiver);
         }
     }
     if waivers.len() > MAX_WAIVERS {
-        return Err(Invalid::new(FIELD, format!("a registry can have at most {MAX_WAIVERS} waivers")));
+        return Err(InvalidField::new(FIELD, format!("a registry can have at most {MAX_WAIVERS} waivers")));
     }
     Ok(waivers)
 }
 
-fn one(given: &v1::Waiver, kind: RegistryKind, settings: &Settings) -> Result<Waiver, Invalid> {
-    let because = given.because.trim();
-    if because.is_empty() {
-        return Err(Invalid::new(
+fn parse_one(requested: &v1::Waiver, kind: RegistryKind, settings: &Settings) -> Result<Waiver, InvalidField> {
+    let reason = requested.because.trim();
+    if reason.is_empty() {
+        return Err(InvalidField::new(
             FIELD,
             "a reason is required, because a waiver lets numbers be CLEAR although this registry does not cover them",
         ));
     }
-    Invalid::limit(FIELD, because, MAX_BECAUSE)?;
-    let read = |names: &[String]| match Regions::read(names, kind, settings) {
+    InvalidField::check_len(FIELD, reason, MAX_REASON_BYTES)?;
+    let parse_areas = |names: &[String]| match Regions::parse(names, kind, settings) {
         Ok(regions) => Ok(regions.areas),
-        Err(why) => Err(Invalid::new(FIELD, why.to_string()).with_code("invalid_area")),
+        Err(error) => Err(InvalidField::new(FIELD, error.to_string()).with_code("invalid_area")),
     };
-    let (areas, except) = (read(&given.areas)?, read(&given.except)?);
-    let (areas, except) = match (given.all, areas.is_empty()) {
+    let (areas, except) = (parse_areas(&requested.areas)?, parse_areas(&requested.except)?);
+    let (areas, except) = match (requested.all, areas.is_empty()) {
         (true, true) => (AreaSet::All, except),
         (false, false) => (AreaSet::These(&areas - &except), BTreeSet::new()),
-        _ => return Err(Invalid::new(FIELD, "specify either all area codes or a list of them")),
+        _ => return Err(InvalidField::new(FIELD, "specify either all area codes or a list of them")),
     };
-    Ok(Waiver { areas, except, because: because.into() })
+    Ok(Waiver { areas, except, because: reason.into() })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn waiver(areas: &[&str], because: &str) -> v1::Waiver {
+    fn waiver(areas: &[&str], reason: &str) -> v1::Waiver {
         let areas = areas.iter().map(|area| area.to_string()).collect();
-        v1::Waiver { all: false, areas, except: Vec::new(), because: because.into() }
+        v1::Waiver { all: false, areas, except: Vec::new(), because: reason.into() }
     }
 
     #[test]
-    fn areas_and_places_are_read_and_a_reason_is_required() {
-        let read = |given: v1::Waiver| read(&[given.clone(), given], RegistryKind::State, &Settings::default());
-        let known = read(waiver(&["201", "+44", "tx"], " no calls ")).expect("a waiver");
-        let [known] = known.as_slice() else { panic!("the same twice is one") };
-        assert_eq!(known.because, "no calls");
-        for (area, within) in [("201", true), ("+44", true), ("512", true), ("202", false)] {
-            assert_eq!(known.contains(area.parse().expect("an area")), within, "{area}");
+    fn parses_areas_and_states_and_requires_a_reason() {
+        let parse_duplicated =
+            |requested: v1::Waiver| parse(&[requested.clone(), requested], RegistryKind::State, &Settings::default());
+        let parsed = parse_duplicated(waiver(&["201", "+44", "tx"], " no calls ")).expect("valid waiver");
+        let [parsed] = parsed.as_slice() else { panic!("duplicates should be dropped") };
+        assert_eq!(parsed.because, "no calls");
+        for (area, is_waived) in [("201", true), ("+44", true), ("512", true), ("202", false)] {
+            assert_eq!(parsed.contains(area.parse().expect("valid area code")), is_waived, "{area}");
         }
         for bad in [waiver(&["201"], "  "), waiver(&[], "x"), waiver(&["2011"], "x"), waiver(&["nowhere"], "x")] {
-            assert_eq!(read(bad).expect_err("refused").field, FIELD);
+            assert_eq!(parse_duplicated(bad).expect_err("invalid waiver").field, FIELD);
         }
-        assert!(super::read(&[waiver(&["201"], "x")], RegistryKind::Internal, &Settings::default()).is_err());
+        assert!(super::parse(&[waiver(&["201"], "x")], RegistryKind::Internal, &Settings::default()).is_err());
     }
 
     #[test]
-    fn what_is_excepted_is_not_waived() {
+    fn excepted_areas_are_not_waived() {
         let some = v1::Waiver { except: vec!["202".into()], ..waiver(&["201", "202"], "x") };
         let all = v1::Waiver { all: true, areas: Vec::new(), ..some.clone() };
-        for waiver in read(&[some, all], RegistryKind::Partner, &Settings::default()).expect("two") {
-            assert!(waiver.contains("201".parse().expect("an area")));
-            assert!(!waiver.contains("202".parse().expect("an area")));
+        for waiver in parse(&[some, all], RegistryKind::Partner, &Settings::default()).expect("valid waivers") {
+            assert!(waiver.contains("201".parse().expect("valid area code")));
+            assert!(!waiver.contains("202".parse().expect("valid area code")));
         }
-        let nothing = v1::Waiver { except: vec!["201".into()], ..waiver(&["201"], "x") };
-        assert_eq!(read(&[nothing], RegistryKind::Partner, &Settings::default()), Ok(Vec::new()));
+        let empty = v1::Waiver { except: vec!["201".into()], ..waiver(&["201"], "x") };
+        assert_eq!(parse(&[empty], RegistryKind::Partner, &Settings::default()), Ok(Vec::new()));
     }
 }

@@ -1,12 +1,14 @@
-//! The lease on a registry's sync. The catalog stores it, and decides whether it is free.
+//! A claim is a router's exclusive lease on syncing one registry. The catalog stores it, and decides whether it is
+//! free.
 //!
-//! Two routers cannot overwrite each other's list even without it, because an activation names the version that it replaces.
+//! Even without a claim, routers cannot overwrite each other's list, because an activation specifies the version that
+//! it replaces.
 
 use std::time::Duration;
 
 use dnc_cluster::SharedCluster;
 use dnc_cluster::lease::{Lease, RenewError};
-use dnc_core::catalog::{Change, Decision, Refusal};
+use dnc_core::catalog::{CatalogRejection, Change, Decision};
 use dnc_core::ids::RegistryId;
 use dnc_core::registry::Claim;
 use tokio::time::sleep;
@@ -14,13 +16,11 @@ use tokio::time::sleep;
 use super::error::Error;
 
 /// How long a claim lasts unless it is renewed.
-pub const LEASE: Duration = Duration::from_secs(60);
-/// How often it is renewed.
-const RENEW: Duration = Duration::from_secs(15);
-/// Pause after a renewal that was not answered.
-const PAUSE: Duration = Duration::from_secs(1);
-/// Time for the meta group to decide.
-const PROPOSE: Duration = Duration::from_secs(5);
+pub const LEASE_DURATION: Duration = Duration::from_secs(60);
+const RENEW_INTERVAL: Duration = Duration::from_secs(15);
+/// The delay before retrying a renewal that got no response.
+const RENEW_RETRY_DELAY: Duration = Duration::from_secs(1);
+const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A claim that this router holds.
 pub struct SyncClaim {
@@ -34,50 +34,50 @@ pub struct SyncClaim {
 // === impl SyncClaim ===
 
 impl SyncClaim {
-    /// Claims a registry for a sync, unless another router syncs it.
-    pub async fn take(
+    /// Claims a registry. Fails with [`Error::AlreadySyncing`] if another sync holds the claim.
+    pub async fn acquire(
         cluster: SharedCluster,
         registry: RegistryId,
-        sync: u128,
+        sync_id: u128,
         router: String,
         clock: fn() -> u64,
     ) -> Result<Self, Error> {
-        let (mut lease, since_ms) = (Lease::new(LEASE), clock());
-        let claim = Claim { sync, router, since_ms, until_ms: since_ms + millis(LEASE) };
-        lease.acquire(propose(&cluster, registry, &claim)).await.map_err(|why| match why {
-            Error::Refused(Refusal::Syncing(router)) => Error::Syncing(router),
-            why => why,
+        let (mut lease, since_ms) = (Lease::new(LEASE_DURATION), clock());
+        let claim = Claim { sync: sync_id, router, since_ms, until_ms: since_ms + millis(LEASE_DURATION) };
+        lease.acquire(propose(&cluster, registry, &claim)).await.map_err(|error| match error {
+            Error::Rejected(CatalogRejection::Syncing(router)) => Error::AlreadySyncing(router),
+            error => error,
         })?;
         Ok(Self { cluster, registry, claim, lease, clock })
     }
 
-    /// When the sync began, milliseconds since 1970.
-    pub fn since_ms(&self) -> u64 {
+    /// Returns when the sync started, in Unix milliseconds.
+    pub fn started_ms(&self) -> u64 {
         self.claim.since_ms
     }
 
-    /// Renews it for as long as that goes well; ends with why it is lost.
-    pub async fn keep(&mut self) -> String {
-        let mut pause = RENEW;
+    /// Renews the claim until it is lost, and then returns the reason.
+    pub async fn keep_alive(&mut self) -> String {
+        let mut delay = RENEW_INTERVAL;
         loop {
-            sleep(pause.min(self.lease.time_left())).await;
-            self.claim.until_ms = (self.clock)() + millis(LEASE);
-            pause = match self.lease.renew(propose(&self.cluster, self.registry, &self.claim)).await {
-                Ok(()) => RENEW,
+            sleep(delay.min(self.lease.time_left())).await;
+            self.claim.until_ms = (self.clock)() + millis(LEASE_DURATION);
+            delay = match self.lease.renew(propose(&self.cluster, self.registry, &self.claim)).await {
+                Ok(()) => RENEW_INTERVAL,
                 Err(RenewError::Expired) => return "the meta group did not renew this router's claim in time".into(),
-                Err(RenewError::Write(Error::Refused(why))) => {
-                    return format!("this router's claim was not renewed: {why}");
+                Err(RenewError::Write(Error::Rejected(error))) => {
+                    return format!("this router's claim was not renewed: {error}");
                 }
-                Err(RenewError::Write(_)) => PAUSE,
+                Err(RenewError::Write(_)) => RENEW_RETRY_DELAY,
             };
         }
     }
 }
 
 async fn propose(cluster: &SharedCluster, registry: RegistryId, claim: &Claim) -> Result<(), Error> {
-    match cluster.propose(&Change::ClaimSync { registry, claim: claim.clone() }, PROPOSE).await {
+    match cluster.propose(&Change::ClaimSync { registry, claim: claim.clone() }, PROPOSE_TIMEOUT).await {
         Ok(Decision::Done { .. }) => Ok(()),
-        Ok(Decision::Refused(why)) => Err(Error::Refused(why)),
+        Ok(Decision::Refused(error)) => Err(Error::Rejected(error)),
         Ok(_) => Err(Error::Unexpected),
         Err(_) => Err(Error::Unconfirmed),
     }
@@ -89,55 +89,55 @@ fn millis(duration: Duration) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use dnc_cluster::testing::{Fake, Lost};
+    use dnc_cluster::testing::{FakeCluster, ProposalLoss};
     use tokio::time::Instant;
 
     use super::*;
 
-    fn federal(fake: &Fake) -> RegistryId {
-        fake.known().catalog.registry_named("federal").expect("founded").id
+    fn federal(fake: &FakeCluster) -> RegistryId {
+        fake.snapshot().catalog.registry_named("federal").expect("registry exists").id
     }
 
-    async fn claim(fake: &Fake, sync: u128, clock: fn() -> u64) -> Result<SyncClaim, Error> {
-        SyncClaim::take(fake.shared(), federal(fake), sync, format!("r{sync}"), clock).await
+    async fn claim(fake: &FakeCluster, sync_id: u128, clock: fn() -> u64) -> Result<SyncClaim, Error> {
+        SyncClaim::acquire(fake.shared(), federal(fake), sync_id, format!("r{sync_id}"), clock).await
     }
 
     #[tokio::test]
-    async fn one_router_at_a_time_holds_a_claim_and_another_takes_over_after_its_end() {
-        let fake = Fake::founded();
-        claim(&fake, 1, || 1_000).await.expect("free");
-        let refused = claim(&fake, 2, || 60_999).await.err().expect("taken");
-        assert!(matches!(&refused, Error::Syncing(router) if router == "r1"), "{refused}");
-        claim(&fake, 2, || 61_000).await.expect("free again");
+    async fn claim_is_exclusive_until_it_expires() {
+        let fake = FakeCluster::bootstrapped();
+        claim(&fake, 1, || 1_000).await.expect("the claim is free");
+        let error = claim(&fake, 2, || 60_999).await.err().expect("already claimed");
+        assert!(matches!(&error, Error::AlreadySyncing(router) if router == "r1"), "{error}");
+        claim(&fake, 2, || 61_000).await.expect("the first claim expired");
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_claim_that_another_took_over_is_lost() {
-        let fake = Fake::founded();
-        let mut first = claim(&fake, 1, || 1_000).await.expect("free");
-        claim(&fake, 2, || 61_000).await.expect("run out");
-        let begin = Instant::now();
-        let why = first.keep().await;
-        assert!(why.contains("r2"), "{why}");
-        assert_eq!(begin.elapsed(), RENEW);
+    async fn renewal_fails_after_a_takeover() {
+        let fake = FakeCluster::bootstrapped();
+        let mut first = claim(&fake, 1, || 1_000).await.expect("the claim is free");
+        claim(&fake, 2, || 61_000).await.expect("the first claim expired");
+        let start = Instant::now();
+        let reason = first.keep_alive().await;
+        assert!(reason.contains("r2"), "{reason}");
+        assert_eq!(start.elapsed(), RENEW_INTERVAL);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_claim_that_nobody_renews_is_lost_before_it_ends() {
-        let fake = Fake::founded();
-        let mut lease = claim(&fake, 1, || 1_000).await.expect("free");
-        fake.lose_proposals(|change| matches!(change, Change::ClaimSync { .. }).then_some(Lost::Before));
-        let begin = Instant::now();
-        let why = lease.keep().await;
-        assert!(why.contains("in time"), "{why}");
-        assert!(begin.elapsed() < LEASE, "{:?}", begin.elapsed());
+    async fn unrenewed_claim_is_abandoned_before_it_expires() {
+        let fake = FakeCluster::bootstrapped();
+        let mut lease = claim(&fake, 1, || 1_000).await.expect("the claim is free");
+        fake.lose_proposals(|change| matches!(change, Change::ClaimSync { .. }).then_some(ProposalLoss::Request));
+        let start = Instant::now();
+        let reason = lease.keep_alive().await;
+        assert!(reason.contains("in time"), "{reason}");
+        assert!(start.elapsed() < LEASE_DURATION, "{:?}", start.elapsed());
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_claim_is_renewed_for_as_long_as_it_is_held() {
-        let fake = Fake::founded();
-        let mut lease = claim(&fake, 1, || 1_000).await.expect("free");
-        let kept = tokio::time::timeout(Duration::from_secs(600), lease.keep()).await;
-        assert!(kept.is_err(), "{kept:?}");
+    async fn claim_is_renewed_indefinitely() {
+        let fake = FakeCluster::bootstrapped();
+        let mut lease = claim(&fake, 1, || 1_000).await.expect("the claim is free");
+        let result = tokio::time::timeout(Duration::from_secs(600), lease.keep_alive()).await;
+        assert!(result.is_err(), "{result:?}");
     }
 }

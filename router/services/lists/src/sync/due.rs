@@ -1,4 +1,5 @@
-//! What is to be done now for each registry's syncs. Pure: a function of the catalog and the time.
+//! Decides what the sync scheduler must do for each registry, as a pure function of the catalog and the time. A claim
+//! is a router's lease on syncing a registry.
 
 use dnc_core::catalog::Catalog;
 use dnc_core::ids::RegistryId;
@@ -6,63 +7,64 @@ use dnc_core::registry::{Claim, Outcome, Registry, SyncRecord, Trigger};
 
 use crate::schedule::Schedule;
 
-/// Something to do.
+/// A step for the scheduler to take.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DueAction {
-    /// Say when it is due next.
+    /// Store when the registry's next sync is due, in Unix milliseconds.
     Schedule(RegistryId, u64),
-    /// Sync it.
+    /// Start a sync of the registry.
     Sync(RegistryId),
-    /// Record that the router that synced it is gone.
-    Close(RegistryId, SyncRecord),
+    /// Record the failure of a sync whose claim expired.
+    RecordAbandoned(RegistryId, SyncRecord),
 }
 
-/// What is to be done at this time.
-pub fn acts(catalog: &Catalog, now_ms: u64) -> Vec<DueAction> {
-    catalog.registries.values().flat_map(|registry| acts_for(registry, now_ms)).collect()
+/// Returns the actions that are due at `now_ms` for all registries.
+pub fn due_actions(catalog: &Catalog, now_ms: u64) -> Vec<DueAction> {
+    catalog.registries.values().flat_map(|registry| actions_for(registry, now_ms)).collect()
 }
 
-fn acts_for(registry: &Registry, now_ms: u64) -> Vec<DueAction> {
-    let mut acts = Vec::new();
+fn actions_for(registry: &Registry, now_ms: u64) -> Vec<DueAction> {
+    let mut actions = Vec::new();
     if registry.retired {
-        return acts;
+        return actions;
     }
     if let Some(claim) = &registry.sync.claim {
         if now_ms < claim.until_ms {
-            return acts;
+            return actions;
         }
-        acts.push(DueAction::Close(registry.id, abandoned(claim, now_ms)));
+        actions.push(DueAction::RecordAbandoned(registry.id, abandoned_record(claim, now_ms)));
     }
-    let fetched = registry.settings.enabled && !registry.kind.is_live() && registry.settings.fetch.is_some();
-    if fetched {
+    let can_sync = registry.settings.enabled && !registry.kind.is_internal() && registry.settings.fetch.is_some();
+    if can_sync {
         match registry.sync.next_ms {
-            None => acts.extend(next(registry, now_ms).map(|next_ms| DueAction::Schedule(registry.id, next_ms))),
+            None => actions
+                .extend(next_scheduled(registry, now_ms).map(|next_ms| DueAction::Schedule(registry.id, next_ms))),
             Some(next_ms) if next_ms <= now_ms && registry.settings.schedule.is_some() => {
-                acts.push(DueAction::Sync(registry.id));
+                actions.push(DueAction::Sync(registry.id));
             }
             Some(_) => {}
         }
     }
-    acts
+    actions
 }
 
-/// When a registry is due after this time; none without a schedule.
-pub fn next(registry: &Registry, now_ms: u64) -> Option<u64> {
-    let schedule = Schedule::of(registry.settings.schedule.as_ref()?).ok()?;
+/// Returns the registry's first scheduled time after `now_ms`, or `None` if it has no schedule.
+pub fn next_scheduled(registry: &Registry, now_ms: u64) -> Option<u64> {
+    let schedule = Schedule::from_stored(registry.settings.schedule.as_ref()?).ok()?;
     schedule.next_after(now_ms)
 }
 
-/// When a registry is due after a sync of it has ended: by its schedule, or earlier if it failed.
-pub fn next_after(registry: &Registry, outcome: Outcome, retry_ms: u64, now_ms: u64) -> Option<u64> {
-    let next = next(registry, now_ms)?;
+/// Returns when a registry is next due after a sync: at its scheduled time, or earlier if the sync failed.
+pub fn next_after_sync(registry: &Registry, outcome: Outcome, retry_ms: u64, now_ms: u64) -> Option<u64> {
+    let next = next_scheduled(registry, now_ms)?;
     Some(if outcome == Outcome::Failed { next.min(now_ms + retry_ms) } else { next })
 }
 
-/// The record of a sync whose router let its claim run out.
-fn abandoned(claim: &Claim, now_ms: u64) -> SyncRecord {
+/// Builds the history record of a sync whose claim expired.
+fn abandoned_record(claim: &Claim, now_ms: u64) -> SyncRecord {
     SyncRecord {
         sync: claim.sync,
-        // How it was started went with it; one by schedule is due still and comes again.
+        // The actual trigger was lost with the router. A scheduled sync is still due, and will run again.
         trigger: Trigger::Schedule,
         started_ms: claim.since_ms,
         completed_ms: now_ms,
@@ -80,84 +82,84 @@ fn abandoned(claim: &Claim, now_ms: u64) -> SyncRecord {
 
 #[cfg(test)]
 mod tests {
-    use dnc_cluster::testing::Fake;
+    use dnc_cluster::testing::FakeCluster;
     use dnc_core::catalog::Change;
-    use dnc_core::registry::{Fetch, RegistryKind, Schedule, Settings};
+    use dnc_core::registry::{FetchSettings, RegistryKind, Schedule, Settings};
 
     use super::*;
 
-    /// Two in the morning of 10 November 2026 in New York.
-    const NIGHT: u64 = 1_794_294_000_000;
-    const DAY: u64 = 24 * 3_600_000;
+    /// 02:00 on November 10, 2026, in New York.
+    const DUE_MS: u64 = 1_794_294_000_000;
+    const DAY_MS: u64 = 24 * 3_600_000;
 
-    fn fetched() -> Settings {
+    fn scheduled_settings() -> Settings {
         Settings {
-            fetch: Some(Fetch { url: "file:///lists".into(), lookup_url: String::new(), key: None }),
+            fetch: Some(FetchSettings { url: "file:///lists".into(), lookup_url: String::new(), key: None }),
             schedule: Some(Schedule { cron: "0 2 * * *".into(), time_zone: "America/New_York".into() }),
             ..Settings::default()
         }
     }
 
-    fn set(fake: &Fake, settings: Settings) -> RegistryId {
-        let registry = fake.known().catalog.registry_named("federal").expect("founded").clone();
+    fn configure(fake: &FakeCluster, settings: Settings) -> RegistryId {
+        let registry = fake.snapshot().catalog.registry_named("federal").expect("registry exists").clone();
         fake.change(Change::UpdateRegistry { registry: registry.id, edition: registry.edition, settings });
         registry.id
     }
 
-    fn at(fake: &Fake, now_ms: u64) -> Vec<DueAction> {
-        acts(&fake.known().catalog, now_ms)
+    fn actions_at(fake: &FakeCluster, now_ms: u64) -> Vec<DueAction> {
+        due_actions(&fake.snapshot().catalog, now_ms)
     }
 
     #[test]
     fn a_registry_with_a_source_and_a_schedule_is_scheduled_and_then_due() {
-        let fake = Fake::founded();
-        assert_eq!(at(&fake, NIGHT), []);
-        let id = set(&fake, fetched());
-        assert_eq!(at(&fake, NIGHT - 1), [DueAction::Schedule(id, NIGHT)]);
-        fake.change(Change::ScheduleSync { registry: id, next_ms: NIGHT });
-        assert_eq!(at(&fake, NIGHT - 1), []);
-        assert_eq!(at(&fake, NIGHT), [DueAction::Sync(id)]);
-        // Another schedule is another time.
-        set(&fake, Settings { schedule: None, ..fetched() });
-        assert_eq!(at(&fake, NIGHT), []);
-        set(&fake, Settings { enabled: false, ..fetched() });
-        assert_eq!(at(&fake, NIGHT), []);
+        let fake = FakeCluster::bootstrapped();
+        assert_eq!(actions_at(&fake, DUE_MS), []);
+        let id = configure(&fake, scheduled_settings());
+        assert_eq!(actions_at(&fake, DUE_MS - 1), [DueAction::Schedule(id, DUE_MS)]);
+        fake.change(Change::ScheduleSync { registry: id, next_ms: DUE_MS });
+        assert_eq!(actions_at(&fake, DUE_MS - 1), []);
+        assert_eq!(actions_at(&fake, DUE_MS), [DueAction::Sync(id)]);
+        // Changing the schedule resets the due time.
+        configure(&fake, Settings { schedule: None, ..scheduled_settings() });
+        assert_eq!(actions_at(&fake, DUE_MS), []);
+        configure(&fake, Settings { enabled: false, ..scheduled_settings() });
+        assert_eq!(actions_at(&fake, DUE_MS), []);
     }
 
     #[test]
-    fn who_syncs_is_left_alone_until_the_claim_runs_out_and_then_recorded_as_gone() {
-        let fake = Fake::founded();
-        let id = set(&fake, fetched());
-        fake.change(Change::ScheduleSync { registry: id, next_ms: NIGHT });
-        let claim = Claim { sync: 7, router: "r1:1".into(), since_ms: NIGHT, until_ms: NIGHT + 60_000 };
+    fn sync_is_recorded_as_abandoned_once_its_claim_expires() {
+        let fake = FakeCluster::bootstrapped();
+        let id = configure(&fake, scheduled_settings());
+        fake.change(Change::ScheduleSync { registry: id, next_ms: DUE_MS });
+        let claim = Claim { sync: 7, router: "r1:1".into(), since_ms: DUE_MS, until_ms: DUE_MS + 60_000 };
         fake.change(Change::ClaimSync { registry: id, claim });
-        assert_eq!(at(&fake, NIGHT + 59_999), []);
-        let acts = at(&fake, NIGHT + 60_000);
-        let [DueAction::Close(closed, record), DueAction::Sync(due)] = &acts[..] else {
-            panic!("closed and due: {acts:?}");
+        assert_eq!(actions_at(&fake, DUE_MS + 59_999), []);
+        let actions = actions_at(&fake, DUE_MS + 60_000);
+        let [DueAction::RecordAbandoned(abandoned, record), DueAction::Sync(due)] = &actions[..] else {
+            panic!("expected RecordAbandoned and Sync: {actions:?}");
         };
-        assert_eq!((*closed, *due, record.sync, record.outcome), (id, id, 7, Outcome::Failed));
+        assert_eq!((*abandoned, *due, record.sync, record.outcome), (id, id, 7, Outcome::Failed));
         assert!(record.message.contains("r1:1"), "{}", record.message);
     }
 
     #[test]
-    fn a_live_registry_is_never_fetched() {
-        let fake = Fake::founded();
+    fn internal_registry_is_never_synced() {
+        let fake = FakeCluster::bootstrapped();
         fake.change(Change::CreateRegistry(dnc_core::catalog::NewRegistry {
-            settings: fetched(),
+            settings: scheduled_settings(),
             ..dnc_core::catalog::NewRegistry::named("own", RegistryKind::Internal)
         }));
-        assert_eq!(at(&fake, NIGHT), []);
+        assert_eq!(actions_at(&fake, DUE_MS), []);
     }
 
     #[test]
-    fn after_a_failure_it_is_tried_again_before_the_next_time_of_its_schedule() {
-        let fake = Fake::founded();
-        let id = set(&fake, fetched());
-        let registry = fake.known().catalog.registries[&id].clone();
+    fn failed_sync_is_retried_before_the_next_scheduled_run() {
+        let fake = FakeCluster::bootstrapped();
+        let id = configure(&fake, scheduled_settings());
+        let registry = fake.snapshot().catalog.registries[&id].clone();
         let hour = 3_600_000;
-        assert_eq!(next_after(&registry, Outcome::Done, hour, NIGHT), Some(NIGHT + DAY));
-        assert_eq!(next_after(&registry, Outcome::Failed, hour, NIGHT), Some(NIGHT + hour));
-        assert_eq!(next_after(&registry, Outcome::Failed, hour, NIGHT + DAY - 1), Some(NIGHT + DAY));
+        assert_eq!(next_after_sync(&registry, Outcome::Done, hour, DUE_MS), Some(DUE_MS + DAY_MS));
+        assert_eq!(next_after_sync(&registry, Outcome::Failed, hour, DUE_MS), Some(DUE_MS + hour));
+        assert_eq!(next_after_sync(&registry, Outcome::Failed, hour, DUE_MS + DAY_MS - 1), Some(DUE_MS + DAY_MS));
     }
 }

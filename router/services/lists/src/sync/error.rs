@@ -1,108 +1,110 @@
-//! Why a sync was not started, or a number not looked up.
+//! Errors of list syncs and provider lookups.
 
-use dnc_core::catalog::Refusal;
-use dnc_core::failure::{Failure, Invalid, Kind};
+use dnc_core::catalog::CatalogRejection;
+use dnc_core::failure::{Failure, FailureKind, InvalidField};
 use dnc_diagnostic::{Diagnose, Reason, reason};
 
-/// Why a sync was not started, or a number not looked up.
+/// Why starting a sync or looking up a number failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A field is wrong.
+    /// A request field is invalid.
     #[error(transparent)]
-    Invalid(#[from] Invalid),
+    Invalid(#[from] InvalidField),
     /// No such registry.
     #[error("there is no such registry")]
     UnknownRegistry,
-    /// None of this type and jurisdiction that could be synced.
+    /// No registry of the requested type and jurisdiction can be synced.
     #[error("there is no {0} with a source URL")]
-    NoneOfThem(String),
-    /// It has no source.
+    NoMatchingRegistry(String),
+    /// The registry has no source URL.
     #[error("registry {0} has no source URL; set one")]
     NoSource(String),
-    /// It changes entry by entry.
+    /// The registry stores individual opt-outs instead of list versions.
     #[error("registry {0} cannot be synced: its entries are added individually")]
-    Live(String),
-    /// It is not consulted.
+    OptOutRegistry(String),
+    /// The registry is disabled or retired.
     #[error("registry {0} cannot be synced because it is disabled or retired")]
     Inactive(String),
-    /// Another router syncs it.
+    /// The named router is already syncing the registry.
     #[error("router {0} is syncing this registry; wait for it to finish")]
-    Syncing(String),
-    /// As many syncs run here as may.
+    AlreadySyncing(String),
+    /// All of this router's sync slots are in use.
     #[error("too many syncs are running on this router (limit: {max}); try again later")]
     TooMany {
-        /// How many may run.
+        /// The limit on concurrent syncs.
         max: usize,
     },
-    /// The meta group refused.
+    /// The meta group rejected this router's claim (lease) on the sync.
     #[error("{0}")]
-    Refused(Refusal),
-    /// It is not known whether the claim was made.
+    Rejected(CatalogRejection),
+    /// The claim may or may not have been committed.
     #[error("the meta group did not confirm in time; check whether the sync is running before you start it again")]
     Unconfirmed,
-    /// The meta group answered what it should not have.
+    /// The meta group sent a response of the wrong type.
     #[error("unexpected response from the meta group")]
     Unexpected,
-    /// This router stops.
+    /// This router is shutting down.
     #[error("this router is shutting down")]
-    Stopping,
-    /// It has nowhere to look a number up.
+    ShuttingDown,
+    /// The registry has no lookup URL.
     #[error("registry {0} has no lookup URL; set one")]
-    NoLookup(String),
-    /// As many numbers are looked up as may be.
+    NoLookupUrl(String),
+    /// The lookup would exceed the registry's rate limit.
     #[error("lookups in registry {0} exceed its rate limit; try again later")]
-    LimitReached(String),
-    /// The place where the list comes from did not answer.
+    RateLimited(String),
+    /// The list's provider gave no usable response.
     #[error("{0}")]
-    NoAnswer(String),
-    /// The stored key does not open, or there is none to open it with.
+    ProviderUnavailable(String),
+    /// The stored API key cannot be decrypted, or this router has no decryption key.
     #[error("{0}")]
-    Key(String),
+    KeyUnavailable(String),
 }
 
 // === impl Failure for Error ===
 
 impl Failure for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FailureKind {
         match self {
-            Error::Invalid(_) => Kind::Invalid,
-            Error::UnknownRegistry | Error::NoneOfThem(_) => Kind::NotFound,
-            Error::Refused(Refusal::UnknownRegistry) => Kind::NotFound,
-            Error::Refused(Refusal::NotFounded) => Kind::Unavailable,
-            Error::NoSource(_) | Error::Live(_) | Error::Inactive(_) | Error::Syncing(_) | Error::Refused(_) => {
-                Kind::Precondition
-            }
-            Error::NoLookup(_) | Error::Key(_) => Kind::Precondition,
-            Error::TooMany { .. } | Error::LimitReached(_) => Kind::Exhausted,
-            Error::Unconfirmed | Error::Stopping | Error::NoAnswer(_) => Kind::Unavailable,
-            Error::Unexpected => Kind::Internal,
+            Error::Invalid(_) => FailureKind::Invalid,
+            Error::UnknownRegistry | Error::NoMatchingRegistry(_) => FailureKind::NotFound,
+            Error::Rejected(CatalogRejection::UnknownRegistry) => FailureKind::NotFound,
+            Error::Rejected(CatalogRejection::NotBootstrapped) => FailureKind::Unavailable,
+            Error::NoSource(_)
+            | Error::OptOutRegistry(_)
+            | Error::Inactive(_)
+            | Error::AlreadySyncing(_)
+            | Error::Rejected(_) => FailureKind::Precondition,
+            Error::NoLookupUrl(_) | Error::KeyUnavailable(_) => FailureKind::Precondition,
+            Error::TooMany { .. } | Error::RateLimited(_) => FailureKind::Exhausted,
+            Error::Unconfirmed | Error::ShuttingDown | Error::ProviderUnavailable(_) => FailureKind::Unavailable,
+            Error::Unexpected => FailureKind::Internal,
         }
     }
 
-    fn invalid(&self) -> Option<&Invalid> {
-        if let Error::Invalid(why) = self { Some(why) } else { None }
+    fn invalid_field(&self) -> Option<&InvalidField> {
+        if let Error::Invalid(error) = self { Some(error) } else { None }
     }
 }
 
 impl Diagnose for Error {
     fn reason(&self) -> Reason {
         match self {
-            Self::Invalid(why) => why.reason(),
+            Self::Invalid(error) => error.reason(),
             Self::UnknownRegistry => reason!("registry_not_found"),
-            Self::NoneOfThem(..) => reason!("nothing_to_sync"),
+            Self::NoMatchingRegistry(..) => reason!("nothing_to_sync"),
             Self::NoSource(registry) => reason!("source_url_missing", registry),
-            Self::Live(..) => reason!("not_for_registry_type"),
+            Self::OptOutRegistry(..) => reason!("not_for_registry_type"),
             Self::Inactive(registry) => reason!("registry_inactive", registry),
-            Self::Syncing(router) => reason!("sync_in_progress", router),
+            Self::AlreadySyncing(router) => reason!("sync_in_progress", router),
             Self::TooMany { max: limit } => reason!("too_many_jobs", limit),
-            Self::Refused(why) => why.reason(),
+            Self::Rejected(error) => error.reason(),
             Self::Unconfirmed => reason!("outcome_unknown"),
             Self::Unexpected => reason!("internal"),
-            Self::Stopping => reason!("shutting_down"),
-            Self::NoLookup(registry) => reason!("lookup_url_missing", registry),
-            Self::LimitReached(..) => reason!("rate_limited"),
-            Self::NoAnswer(..) => reason!("source_unavailable"),
-            Self::Key(..) => reason!("secret_unavailable"),
+            Self::ShuttingDown => reason!("shutting_down"),
+            Self::NoLookupUrl(registry) => reason!("lookup_url_missing", registry),
+            Self::RateLimited(..) => reason!("rate_limited"),
+            Self::ProviderUnavailable(..) => reason!("source_unavailable"),
+            Self::KeyUnavailable(..) => reason!("secret_unavailable"),
         }
     }
 }

@@ -1,9 +1,9 @@
-//! One number, asked of the place where a registry's list comes from: for checking the list against its origin.
+//! Looks up one number at a list's provider, to verify the imported list against it.
 //!
-//! It changes nothing and answers no check. The origin says so by JSON with one of the fields [`FIELDS`], or by its
-//! status alone: 404 for a number that is not listed, 200 without a body for one that is.
+//! A lookup changes nothing and is never used for verdicts. The provider responds with JSON that has one of
+//! [`LISTED_FIELDS`], or with only a status: 404 if the number is not listed, and 200 without a body if it is.
 
-use dnc_core::failure::Invalid;
+use dnc_core::failure::InvalidField;
 use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::{CallScope, Cause, Verdict};
@@ -15,64 +15,63 @@ use tokio::time::{Instant, timeout_at};
 
 use super::Syncs;
 use super::error::Error;
-use super::source::ask;
+use super::source::http_get;
 
-/// Stands in a lookup URL for the digits of the number.
-const NUMBER: &str = "{number}";
-/// Fields of an origin's answer that say whether a number is listed; the first that is there counts.
-const FIELDS: [&str; 4] = ["listed", "on_dnc_list", "is_on_dnc", "registered"];
-/// Largest answer of an origin, bytes.
-const MAX_ANSWER: usize = 64 << 10;
+/// Replaced by the number's digits in a lookup URL.
+const NUMBER_PLACEHOLDER: &str = "{number}";
+/// The JSON fields that can indicate whether a number is listed. The first one present is used.
+const LISTED_FIELDS: [&str; 4] = ["listed", "on_dnc_list", "is_on_dnc", "registered"];
+const MAX_RESPONSE_BYTES: usize = 64 << 10;
 
-/// What the origin and this cluster say of a number.
+/// A number's status at the provider and in this cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LookupResult {
-    /// The registry.
+    /// The registry's name.
     pub registry: String,
-    /// The number.
+    /// The number that was looked up.
     pub number: PhoneNumber,
-    /// Whether the origin lists it.
-    pub origin: bool,
-    /// What the registry's list says here.
-    pub here: ListedHere,
+    /// Whether the provider lists the number.
+    pub provider_listed: bool,
+    /// The number's status in the imported list.
+    pub local: LocalStatus,
 }
 
-/// What a registry's list says of a number.
+/// A number's status in this cluster's copy of a list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ListedHere {
-    /// It lists it.
+pub enum LocalStatus {
+    /// The list contains the number.
     Listed,
-    /// It covers it, and does not list it.
+    /// The list covers the number's area, but does not contain the number.
     NotListed,
-    /// It does not cover it, or the tenant does not hold it.
+    /// The list does not cover the number's area, or the tenant does not subscribe to it.
     NotCovered,
-    /// Too few replicas answered.
+    /// Too few replicas responded.
     Unavailable,
 }
 
 // === impl LookupResult ===
 
 impl LookupResult {
-    /// Whether both say the same; unknown unless both speak for the number.
+    /// Returns whether the provider and the local list agree, or `None` if the local list has no result.
     pub fn agree(&self) -> Option<bool> {
-        match self.here {
-            ListedHere::Listed => Some(self.origin),
-            ListedHere::NotListed => Some(!self.origin),
-            ListedHere::NotCovered | ListedHere::Unavailable => None,
+        match self.local {
+            LocalStatus::Listed => Some(self.provider_listed),
+            LocalStatus::NotListed => Some(!self.provider_listed),
+            LocalStatus::NotCovered | LocalStatus::Unavailable => None,
         }
     }
 }
 
-// === impl ListedHere ===
+// === impl LocalStatus ===
 
-impl ListedHere {
-    /// The word for it in answers.
+impl LocalStatus {
+    /// Returns the name used in API responses.
     pub fn as_str(self) -> &'static str {
         match self {
-            ListedHere::Listed => "listed",
-            ListedHere::NotListed => "not_listed",
-            ListedHere::NotCovered => "not_covered",
-            ListedHere::Unavailable => "unavailable",
+            LocalStatus::Listed => "listed",
+            LocalStatus::NotListed => "not_listed",
+            LocalStatus::NotCovered => "not_covered",
+            LocalStatus::Unavailable => "unavailable",
         }
     }
 }
@@ -80,98 +79,101 @@ impl ListedHere {
 // === impl Syncs ===
 
 impl Syncs {
-    /// Asks a registry's origin for a number, and this cluster too.
+    /// Looks up a number both at the registry's provider and in this cluster.
     pub async fn lookup(&self, tenant: TenantId, registry: &str, number: &str) -> Result<LookupResult, Error> {
-        let number = PhoneNumber::parse(number).map_err(|why| Invalid::new("phone_number", why.to_string()))?;
-        let registry = self.registry(registry).await?;
+        let number =
+            PhoneNumber::parse(number).map_err(|error| InvalidField::new("phone_number", error.to_string()))?;
+        let registry = self.find_registry(registry).await?;
         if registry.owner.is_some_and(|owner| owner != tenant) {
             return Err(Error::UnknownRegistry);
         }
         let name = registry.name.clone();
         let fetch = registry.settings.fetch.as_ref().filter(|fetch| !fetch.lookup_url.is_empty());
-        let fetch = fetch.ok_or_else(|| Error::NoLookup(name.clone()))?;
+        let fetch = fetch.ok_or_else(|| Error::NoLookupUrl(name.clone()))?;
         let key = fetch.key.as_ref().map(|key| self.secrets.open(registry.id, key)).transpose();
-        let key = key.map_err(|why| Error::Key(why.to_string()))?;
+        let key = key.map_err(|error| Error::KeyUnavailable(error.to_string()))?;
         let deadline = Instant::now() + self.options.sync.lookup();
-        if !self.limit(&registry).wait_until(deadline).await {
-            return Err(Error::LimitReached(name));
+        if !self.rate_limit(&registry).wait_until(deadline).await {
+            return Err(Error::RateLimited(name));
         }
-        let url = filled(&fetch.lookup_url, number).map_err(|why| Error::NoAnswer(why.to_string()))?;
+        let url =
+            expand_url(&fetch.lookup_url, number).map_err(|error| Error::ProviderUnavailable(error.to_string()))?;
         let host = url.host_str().unwrap_or_default().to_owned();
-        let no_answer = |why: &str| Error::NoAnswer(format!("{host}: {why}"));
-        let client = client(&self.options.sync).map_err(|why| no_answer(&why.what))?;
-        let asked = timeout_at(deadline, asked(&client, url, key.as_deref())).await;
-        let asked = asked.unwrap_or_else(|_| Err(SourceError::later("the request timed out")));
-        let origin = asked.map_err(|why| no_answer(&why.what))?;
-        let here = self.here(tenant, &registry.name, number).await;
-        Ok(LookupResult { registry: name, number, origin, here })
+        let unavailable = |error: &str| Error::ProviderUnavailable(format!("{host}: {error}"));
+        let client = client(&self.options.sync).map_err(|error| unavailable(&error.message))?;
+        let result = timeout_at(deadline, query_provider(&client, url, key.as_deref())).await;
+        let result = result.unwrap_or_else(|_| Err(SourceError::transient("the request timed out")));
+        let provider_listed = result.map_err(|error| unavailable(&error.message))?;
+        let local = self.local_status(tenant, &registry.name, number).await;
+        Ok(LookupResult { registry: name, number, provider_listed, local })
     }
 
-    /// What a registry's list says of a number in this cluster.
-    async fn here(&self, tenant: TenantId, registry: &str, number: PhoneNumber) -> ListedHere {
-        let deadline = Instant::now() + self.options.check;
-        let checked = self.cluster.check(&[number], &CallScope::tenant(tenant), "", deadline).await;
-        let Some(judgement) = checked.judgements.get(0).map(|judged| judged.judgement()) else {
-            return ListedHere::Unavailable;
+    async fn local_status(&self, tenant: TenantId, registry: &str, number: PhoneNumber) -> LocalStatus {
+        let deadline = Instant::now() + self.options.check_timeout;
+        let results = self.cluster.check(&[number], &CallScope::tenant(tenant), "", deadline).await;
+        let Some(evaluation) = results.evaluations.get(0).map(|shared| shared.evaluation()) else {
+            return LocalStatus::Unavailable;
         };
-        let answers =
-            checked.view.tenant(tenant).is_some_and(|tenant| {
-                checked.view.registries.iter().any(|known| {
-                    known.name == registry && known.answers(tenant, number) && known.source(number).is_some()
-                })
-            });
-        if judgement.evidence.iter().any(|evidence| evidence.registry == registry && evidence.listed) {
-            ListedHere::Listed
-        } else if judgement.verdict == Verdict::Unknown(Cause::Unavailable) {
-            ListedHere::Unavailable
-        } else if answers {
-            ListedHere::NotListed
+        let is_covered = results.view.tenant(tenant).is_some_and(|tenant| {
+            results.view.registries.iter().any(|entry| {
+                entry.name == registry && entry.applies_to(tenant, number) && entry.source(number).is_some()
+            })
+        });
+        if evaluation.evidence.iter().any(|evidence| evidence.registry == registry && evidence.listed) {
+            LocalStatus::Listed
+        } else if evaluation.verdict == Verdict::Unknown(Cause::Unavailable) {
+            LocalStatus::Unavailable
+        } else if is_covered {
+            LocalStatus::NotListed
         } else {
-            ListedHere::NotCovered
+            LocalStatus::NotCovered
         }
     }
 }
 
-/// The URL for one number.
-fn filled(url: &str, number: PhoneNumber) -> Result<Url, SourceError> {
-    let usable =
-        Location::parse(url).is_ok_and(|place| matches!(place.scheme(), "http" | "https")) && url.contains(NUMBER);
+/// Inserts a number into a lookup URL template.
+fn expand_url(url: &str, number: PhoneNumber) -> Result<Url, SourceError> {
+    let usable = Location::parse(url).is_ok_and(|location| matches!(location.scheme(), "http" | "https"))
+        && url.contains(NUMBER_PLACEHOLDER);
     let digits = number.to_u64().to_string();
-    let filled = Url::parse(&url.replace(NUMBER, &digits)).ok().filter(|_| usable);
-    filled.ok_or_else(|| SourceError::never(format!("the lookup URL must be http(s) and contain {NUMBER}")))
+    let expanded = Url::parse(&url.replace(NUMBER_PLACEHOLDER, &digits)).ok().filter(|_| usable);
+    expanded.ok_or_else(|| {
+        SourceError::permanent(format!("the lookup URL must be http(s) and contain {NUMBER_PLACEHOLDER}"))
+    })
 }
 
-async fn asked(client: &reqwest::Client, url: Url, key: Option<&str>) -> Result<bool, SourceError> {
-    match ask(client, url, key, None).await {
-        Ok(response) => understand(&body(response).await?),
-        Err(refused) if refused.status == Some(StatusCode::NOT_FOUND) => Ok(false),
-        Err(refused) => Err(refused.why),
+async fn query_provider(client: &reqwest::Client, url: Url, key: Option<&str>) -> Result<bool, SourceError> {
+    match http_get(client, url, key, None).await {
+        Ok(response) => parse_listed(&read_body(response).await?),
+        Err(error) if error.status == Some(StatusCode::NOT_FOUND) => Ok(false),
+        Err(error) => Err(error.cause),
     }
 }
 
-async fn body(response: Response) -> Result<Vec<u8>, SourceError> {
+async fn read_body(response: Response) -> Result<Vec<u8>, SourceError> {
     let mut body = Vec::new();
-    let mut pieces = response.bytes_stream();
-    while let Some(piece) = pieces.next().await {
-        body.extend_from_slice(&piece.map_err(|_| SourceError::later("connection lost"))?);
-        if body.len() > MAX_ANSWER {
-            return Err(SourceError::never("the response is too large"));
+    let mut chunks = response.bytes_stream();
+    while let Some(chunk) = chunks.next().await {
+        body.extend_from_slice(&chunk.map_err(|_| SourceError::transient("connection lost"))?);
+        if body.len() > MAX_RESPONSE_BYTES {
+            return Err(SourceError::permanent("the response is too large"));
         }
     }
     Ok(body)
 }
 
-/// What an answer of 200 says. One that says nothing clearly is an error: it must not pass for "not listed".
-fn understand(body: &[u8]) -> Result<bool, SourceError> {
+/// Parses whether a 200 response means "listed". An ambiguous body is an error, so that it cannot pass for "not
+/// listed".
+fn parse_listed(body: &[u8]) -> Result<bool, SourceError> {
     if body.trim_ascii().is_empty() {
         return Ok(true);
     }
-    let answer: Option<Value> = serde_json::from_slice(body).ok();
-    let field = answer.as_ref().and_then(|answer| FIELDS.iter().find_map(|field| answer.get(field)));
-    let fields = FIELDS.join(", ");
-    field
-        .and_then(Value::as_bool)
-        .ok_or_else(|| SourceError::never(format!("the response is not JSON with true or false in one of {fields}")))
+    let json: Option<Value> = serde_json::from_slice(body).ok();
+    let field = json.as_ref().and_then(|json| LISTED_FIELDS.iter().find_map(|field| json.get(field)));
+    let fields = LISTED_FIELDS.join(", ");
+    field.and_then(Value::as_bool).ok_or_else(|| {
+        SourceError::permanent(format!("the response is not JSON with true or false in one of {fields}"))
+    })
 }
 
 #[cfg(test)]
@@ -181,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_origin_says_it_in_one_of_several_fields_or_without_a_body() {
+    fn parses_supported_fields_and_empty_body() {
         for (body, listed) in [
             (r#"{"listed": true}"#, true),
             (r#"{"on_dnc_list": false}"#, false),
@@ -189,30 +191,36 @@ mod tests {
             (r#"{"registered": false}"#, false),
             (" \n", true),
         ] {
-            assert_eq!(understand(body.as_bytes()), Ok(listed), "{body}");
+            assert_eq!(parse_listed(body.as_bytes()), Ok(listed), "{body}");
         }
-        for unclear in ["[]", "{}", "no", r#"{"listed": "no"}"#, r#"{"listed": null, "registered": true}"#, "<html>"] {
-            assert!(understand(unclear.as_bytes()).is_err(), "{unclear}");
+        for ambiguous in ["[]", "{}", "no", r#"{"listed": "no"}"#, r#"{"listed": null, "registered": true}"#, "<html>"]
+        {
+            assert!(parse_listed(ambiguous.as_bytes()).is_err(), "{ambiguous}");
         }
     }
 
     #[test]
-    fn a_lookup_url_is_http_and_takes_the_digits() {
+    fn lookup_url_requires_http_and_a_placeholder() {
         let number = number("2015550100");
-        let url = filled("https://h/x/{number}?k=1", number).expect("a URL");
+        let url = expand_url("https://h/x/{number}?k=1", number).expect("valid URL");
         assert_eq!(url.as_str(), "https://h/x/12015550100?k=1");
         for bad in ["https://h/x", "file:///{number}", "sftp://h/{number}", "{number}"] {
-            let error = filled(bad, number).expect_err(bad);
-            assert!(!error.what.contains("5550100"), "{error}");
+            let error = expand_url(bad, number).expect_err(bad);
+            assert!(!error.message.contains("5550100"), "{error}");
         }
     }
 
     #[test]
-    fn both_agree_only_where_both_speak_for_the_number() {
-        let looked = |origin, here| LookupResult { registry: "x".into(), number: number("2015550100"), origin, here };
-        assert_eq!(looked(true, ListedHere::Listed).agree(), Some(true));
-        assert_eq!(looked(true, ListedHere::NotListed).agree(), Some(false));
-        assert_eq!(looked(false, ListedHere::NotListed).agree(), Some(true));
-        assert_eq!(looked(false, ListedHere::NotCovered).agree(), None);
+    fn agreement_requires_local_coverage() {
+        let result = |provider_listed, local| LookupResult {
+            registry: "x".into(),
+            number: number("2015550100"),
+            provider_listed,
+            local,
+        };
+        assert_eq!(result(true, LocalStatus::Listed).agree(), Some(true));
+        assert_eq!(result(true, LocalStatus::NotListed).agree(), Some(false));
+        assert_eq!(result(false, LocalStatus::NotListed).agree(), Some(true));
+        assert_eq!(result(false, LocalStatus::NotCovered).agree(), None);
     }
 }

@@ -1,25 +1,29 @@
-//! Syncs: lists fetched from where they come from, by schedule or on request, by one router at a time.
+//! Syncs: download a registry's lists from its source and import them, on a schedule or on request. Only one router
+//! syncs a registry at a time.
 //!
-//! [`Syncs::tick`] looks what is due ([`due`]), claims it ([`claim`]) and works ([`work`]): what is offered ([`source`]),
-//! what of it follows what ([`choose`]), download ([`pick`], [`download`], [`retry`]), load. What came of it is in the registry's history.
-//! Nothing here ever touches the list that is active: a load replaces it whole, or it stays. [`lookup`] asks for one
-//! number where a list comes from; [`ages`] tells how old lists are. No key and no number is in a log or a message.
+//! [`Syncs::tick`] finds due registries ([`due`]), takes a lease on each ([`claim`]) and runs the sync ([`run`]). A
+//! sync lists the source's files ([`source`]), groups them ([`series`]), downloads the needed ones ([`select`],
+//! [`download`], [`retry`]) and imports them. The result goes into the registry's history. The active list is never
+//! modified in place: an import replaces it atomically or not at all.
+//!
+//! [`lookup`] queries a list's provider for one number, and [`mod@ages`] reports the age of lists. Logs and messages
+//! never contain keys or phone numbers.
 
 mod ages;
-mod choose;
+mod cache;
 mod claim;
 mod download;
 mod due;
 mod error;
 mod lookup;
-mod now;
-mod pick;
+mod progress;
 mod retry;
-mod seen;
+mod run;
+mod select;
+mod series;
 mod source;
 #[cfg(test)]
 mod tests;
-mod work;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -39,83 +43,82 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 use uuid::Uuid;
 
-pub use self::ages::{NOTICE_DAYS, ages, keep_telling as tell_ages};
+pub use self::ages::{NOTICE_DAYS, list_ages, monitor_ages};
+use self::cache::FileInfoCache;
 use self::claim::SyncClaim;
 use self::due::DueAction;
 pub use self::error::Error;
-pub use self::now::Progress;
-use self::now::ProgressHandle;
-use self::seen::FetchedFiles;
-use self::work::{SyncResult, SyncRun};
+use self::progress::ProgressHandle;
+pub use self::progress::SyncProgress;
+use self::run::{SyncResult, SyncRun};
 use crate::import::Imports;
 use crate::options::Options;
 use crate::telemetry;
 
-/// Between two looks at what is due; up to half as much is added by chance, so that routers do not look together.
-const TICK: Duration = Duration::from_secs(5);
-/// Time for the meta group to decide.
-const PROPOSE: Duration = Duration::from_secs(5);
-/// How often what came of a sync is told to the meta group.
-const TELLS: usize = 5;
-/// How long to wait for a registry that another router may have made a moment ago.
-const REGISTRY_WAIT: Duration = Duration::from_secs(1);
-/// The longest that a request waits for a sync to end.
+/// How often to look for due syncs. Up to 50% of jitter is added so that routers do not poll in lockstep.
+const TICK_INTERVAL: Duration = Duration::from_secs(5);
+const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How many times to try recording a sync's result in the catalog.
+const MAX_RECORD_ATTEMPTS: usize = 5;
+/// How long to wait for a registry that another router may have just created.
+const REGISTRY_WAIT_TIMEOUT: Duration = Duration::from_secs(1);
+/// The longest that a request waits for a sync to finish.
 const MAX_WAIT: Duration = Duration::from_secs(10);
 
-/// Syncs registries. Clones share what runs.
+/// Starts and tracks syncs. Clones share their state.
 #[derive(Clone)]
 pub struct Syncs {
     cluster: SharedCluster,
     imports: Imports,
     options: Arc<Options>,
     secrets: Secrets,
-    /// Where this router listens, for people.
+    /// This router's listen address, for display only.
     router: Arc<str>,
     clock: fn() -> u64,
-    shared: Arc<Shared>,
+    shared: Arc<SharedState>,
     slots: Arc<Semaphore>,
     stop: CancellationToken,
 }
 
 #[derive(Default)]
-struct Shared {
+struct SharedState {
     running: Mutex<HashMap<RegistryId, (u128, ProgressHandle)>>,
-    limits: Mutex<HashMap<RegistryId, RateLimit>>,
-    seen: FetchedFiles,
+    rate_limits: Mutex<HashMap<RegistryId, RateLimit>>,
+    file_cache: FileInfoCache,
 }
 
-/// A sync that was started.
+/// Identifies a sync that was just started.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Started {
-    /// The registry.
+pub struct SyncHandle {
+    /// The registry being synced.
     pub registry: RegistryId,
-    /// Its name.
+    /// The registry's name.
     pub name: String,
-    /// Names the sync.
-    pub sync: u128,
+    /// The unique ID of the sync.
+    pub sync_id: u128,
 }
 
-/// A sync that runs.
+/// The status of a sync in progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Running {
-    /// Names the sync.
-    pub sync: u128,
-    /// The router that runs it.
+pub struct SyncStatus {
+    /// The unique ID of the sync.
+    pub sync_id: u128,
+    /// The address of the router that runs the sync.
     pub router: String,
-    /// Since when, milliseconds since 1970.
-    pub since_ms: u64,
-    /// How far it is, if it runs on this router.
-    pub progress: Option<Progress>,
+    /// The start time, in Unix milliseconds.
+    pub started_ms: u64,
+    /// `None` if the sync runs on another router.
+    pub progress: Option<SyncProgress>,
 }
 
-/// Takes a sync off the list of those that run, however its task ends.
-struct Place {
-    shared: Arc<Shared>,
+/// Holds a sync's concurrency slot, and removes the sync from `running` however its task exits.
+struct RunningGuard {
+    shared: Arc<SharedState>,
     registry: RegistryId,
     _permit: OwnedSemaphorePermit,
 }
 
-impl Drop for Place {
+impl Drop for RunningGuard {
     fn drop(&mut self) {
         self.shared.running.lock().remove(&self.registry);
     }
@@ -124,7 +127,7 @@ impl Drop for Place {
 // === impl Syncs ===
 
 impl Syncs {
-    /// Syncs the registries of this cluster, until `stop`.
+    /// Creates the service. Canceling `stop` aborts the syncs in progress.
     pub fn new(
         cluster: SharedCluster,
         imports: Imports,
@@ -137,257 +140,277 @@ impl Syncs {
         Self { cluster, imports, options, secrets, router, clock, shared, slots, stop }
     }
 
-    /// The same, with what opens keys of providers.
+    /// Replaces the secrets that decrypt providers' API keys.
     #[cfg(test)]
     fn with_secrets(self, secrets: Secrets) -> Self {
         Self { secrets, ..self }
     }
 
-    /// The same, on a router that listens there.
-    pub fn on_router(self, router: &str) -> Self {
+    /// Sets the address that identifies this router in its claims.
+    pub fn with_address(self, router: &str) -> Self {
         Self { router: router.into(), ..self }
     }
 
-    /// Does what is due, now and then, until it is stopped.
-    pub async fn follow_schedules(self) {
+    /// Calls [`Self::tick`] periodically until shutdown.
+    pub async fn run_scheduler(self) {
         loop {
             self.tick((self.clock)()).await;
-            let pause = TICK.mul_f64(1.0 + rand::random::<f64>() / 2.0);
+            let delay = TICK_INTERVAL.mul_f64(1.0 + rand::random::<f64>() / 2.0);
             tokio::select! {
-                () = sleep(pause) => {}
+                () = sleep(delay) => {}
                 () = self.stop.cancelled() => return,
             }
         }
     }
 
-    /// Does what is due at this time.
+    /// Starts the syncs that are due at `now_ms`, schedules future ones and records abandoned ones.
     pub async fn tick(&self, now_ms: u64) {
-        let known = self.cluster.known();
-        for act in due::acts(&known.catalog, now_ms) {
-            let change = match act {
+        let snapshot = self.cluster.snapshot();
+        for action in due::due_actions(&snapshot.catalog, now_ms) {
+            let change = match action {
                 DueAction::Schedule(registry, next_ms) => Change::ScheduleSync { registry, next_ms },
-                DueAction::Close(registry, record) => Change::EndSync { registry, record, next_ms: None },
+                DueAction::RecordAbandoned(registry, record) => Change::EndSync { registry, record, next_ms: None },
                 DueAction::Sync(id) => {
-                    if let Some(registry) = known.catalog.registries.get(&id).filter(|_| self.options.sync.by_schedule)
+                    if let Some(registry) =
+                        snapshot.catalog.registries.get(&id).filter(|_| self.options.sync.by_schedule)
                     {
-                        match self.begin(registry, Trigger::Schedule).await {
-                            Ok(_) | Err(Error::Syncing(_)) => {}
+                        match self.spawn_sync(registry, Trigger::Schedule).await {
+                            Ok(_) | Err(Error::AlreadySyncing(_)) => {}
                             Err(error) => debug!(registry = registry.name, %error, "failed to start scheduled sync"),
                         }
                     }
                     continue;
                 }
             };
-            // What is not done now is seen again by the next look, of this router or another.
-            if let Err(error) = self.cluster.propose(&change, PROPOSE).await {
+            // After a failure, the next tick of any router retries the change.
+            if let Err(error) = self.cluster.propose(&change, PROPOSE_TIMEOUT).await {
                 debug!(%error, "failed to propose scheduled sync change");
             }
         }
     }
 
-    /// Starts a sync of a registry, named by its number or its name.
-    pub async fn start(&self, registry: &str) -> Result<Started, Error> {
-        let registry = self.registry(registry).await?;
-        self.begin(&registry, Trigger::Request).await
+    /// Starts a sync of a registry, identified by ID or name.
+    pub async fn start(&self, registry: &str) -> Result<SyncHandle, Error> {
+        let registry = self.find_registry(registry).await?;
+        self.spawn_sync(&registry, Trigger::Request).await
     }
 
-    /// Starts a sync of every registry of a kind that has a source; of one jurisdiction, if that is named.
+    /// Starts a sync of every registry of type `kind` that has a source, optionally only in one jurisdiction.
     pub async fn start_all(
         &self,
         kind: RegistryKind,
         jurisdiction: Option<&str>,
-    ) -> Result<Vec<(String, Result<Started, Error>)>, Error> {
-        let known = self.cluster.known();
-        let registries = known.catalog.registries.values();
-        let theirs = registries.filter(|r| {
-            let there = jurisdiction.is_none_or(|wanted| same_place(&r.settings.jurisdiction, wanted));
-            r.kind == kind && there && r.is_consulted() && r.settings.fetch.is_some()
+    ) -> Result<Vec<(String, Result<SyncHandle, Error>)>, Error> {
+        let snapshot = self.cluster.snapshot();
+        let registries = snapshot.catalog.registries.values();
+        let matching = registries.filter(|r| {
+            let in_jurisdiction = jurisdiction.is_none_or(|wanted| same_jurisdiction(&r.settings.jurisdiction, wanted));
+            r.kind == kind && in_jurisdiction && r.is_in_use() && r.settings.fetch.is_some()
         });
         let mut started = Vec::new();
-        for registry in theirs {
-            started.push((registry.name.clone(), self.begin(registry, Trigger::Request).await));
+        for registry in matching {
+            started.push((registry.name.clone(), self.spawn_sync(registry, Trigger::Request).await));
         }
         if started.is_empty() {
-            let place = jurisdiction.map_or_else(String::new, |place| format!(" for {place}"));
-            return Err(Error::NoneOfThem(format!("{kind} registry{place}")));
+            let region = jurisdiction.map_or_else(String::new, |region| format!(" for {region}"));
+            return Err(Error::NoMatchingRegistry(format!("{kind} registry{region}")));
         }
         Ok(started)
     }
 
-    /// The sync of a registry that runs now, here or elsewhere.
-    pub fn running(&self, registry: &Registry) -> Option<Running> {
+    /// Returns the registry's sync in progress on any router.
+    pub fn running(&self, registry: &Registry) -> Option<SyncStatus> {
         let claim = registry.sync.claim_at((self.clock)())?;
-        let here = self.shared.running.lock().get(&registry.id).cloned();
-        let progress = here.filter(|(sync, _)| *sync == claim.sync).map(|(_, now)| now.get());
-        Some(Running { sync: claim.sync, router: claim.router.clone(), since_ms: claim.since_ms, progress })
+        let local = self.shared.running.lock().get(&registry.id).cloned();
+        let progress = local.filter(|(sync_id, _)| *sync_id == claim.sync).map(|(_, handle)| handle.get());
+        Some(SyncStatus { sync_id: claim.sync, router: claim.router.clone(), started_ms: claim.since_ms, progress })
     }
 
-    /// Waits until a sync has ended, at most so long; then what came of it.
-    pub async fn wait(&self, started: &Started, limit: Duration) -> Option<SyncRecord> {
+    /// Waits for a sync's history record. Returns `None` after `timeout`, which is capped at 10 seconds.
+    pub async fn wait(&self, started: &SyncHandle, timeout: Duration) -> Option<SyncRecord> {
         let record = |catalog: &dnc_core::catalog::Catalog| {
             let history = &catalog.registries.get(&started.registry)?.sync.history;
-            history.iter().find(|record| record.sync == started.sync).cloned()
+            history.iter().find(|record| record.sync == started.sync_id).cloned()
         };
-        let ended = self.cluster.wait_for(limit.min(MAX_WAIT), |catalog| record(catalog).is_some()).await;
-        record(&ended.ok()?.catalog)
+        let snapshot = self.cluster.wait_for(timeout.min(MAX_WAIT), |catalog| record(catalog).is_some()).await;
+        record(&snapshot.ok()?.catalog)
     }
 
-    /// Waits, once they have been stopped, until all syncs have ended, or the deadline.
-    pub async fn finish(&self, deadline: Instant) {
-        let all = u32::try_from(self.options.sync.max_at_once).expect("checked with the options");
-        // One that does not end in time is taken over when its claim runs out.
-        let _ = tokio::time::timeout_at(deadline, self.slots.acquire_many(all)).await;
+    /// After `stop` is canceled, waits until all syncs have exited or the deadline passes.
+    pub async fn drain(&self, deadline: Instant) {
+        let all_slots =
+            u32::try_from(self.options.sync.max_at_once).expect("max_at_once was validated with the options");
+        // If a sync does not exit in time, another router takes over when its claim expires.
+        let _ = tokio::time::timeout_at(deadline, self.slots.acquire_many(all_slots)).await;
     }
 
-    /// A registry, by its number or its name.
-    pub async fn registry(&self, named: &str) -> Result<Registry, Error> {
+    /// Finds a registry by numeric ID, or else by name.
+    pub async fn find_registry(&self, name_or_id: &str) -> Result<Registry, Error> {
         let find = |catalog: &dnc_core::catalog::Catalog| {
-            let by_number = named.parse().ok().and_then(|id| catalog.registries.get(&RegistryId(id)));
-            by_number.or_else(|| catalog.registry_named(named)).cloned()
+            let by_id = name_or_id.parse().ok().and_then(|id| catalog.registries.get(&RegistryId(id)));
+            by_id.or_else(|| catalog.registry_named(name_or_id)).cloned()
         };
-        let known = self.cluster.wait_for(REGISTRY_WAIT, |catalog| find(catalog).is_some()).await;
-        known.ok().and_then(|known| find(&known.catalog)).ok_or(Error::UnknownRegistry)
+        let snapshot = self.cluster.wait_for(REGISTRY_WAIT_TIMEOUT, |catalog| find(catalog).is_some()).await;
+        snapshot.ok().and_then(|snapshot| find(&snapshot.catalog)).ok_or(Error::UnknownRegistry)
     }
 
-    /// Claims a registry and begins to sync it.
-    async fn begin(&self, registry: &Registry, trigger: Trigger) -> Result<Started, Error> {
+    /// Claims a registry and spawns its sync.
+    async fn spawn_sync(&self, registry: &Registry, trigger: Trigger) -> Result<SyncHandle, Error> {
         let name = || registry.name.clone();
-        if registry.kind.is_live() {
-            return Err(Error::Live(name()));
+        if registry.kind.is_internal() {
+            return Err(Error::OptOutRegistry(name()));
         }
-        if !registry.is_consulted() {
+        if !registry.is_in_use() {
             return Err(Error::Inactive(name()));
         }
         if registry.settings.fetch.is_none() {
             return Err(Error::NoSource(name()));
         }
         if self.stop.is_cancelled() {
-            return Err(Error::Stopping);
+            return Err(Error::ShuttingDown);
         }
         let max = self.options.sync.max_at_once;
         let permit = Arc::clone(&self.slots).try_acquire_owned().map_err(|_| Error::TooMany { max })?;
-        let sync = Uuid::now_v7().as_u128();
+        let sync_id = Uuid::now_v7().as_u128();
         let cluster = self.cluster.clone();
-        let claim = SyncClaim::take(cluster, registry.id, sync, self.router.to_string(), self.clock).await?;
-        let now = ProgressHandle::default();
-        self.shared.running.lock().insert(registry.id, (sync, now.clone()));
-        let place = Place { shared: Arc::clone(&self.shared), registry: registry.id, _permit: permit };
+        let claim = SyncClaim::acquire(cluster, registry.id, sync_id, self.router.to_string(), self.clock).await?;
+        let progress = ProgressHandle::default();
+        self.shared.running.lock().insert(registry.id, (sync_id, progress.clone()));
+        let guard = RunningGuard { shared: Arc::clone(&self.shared), registry: registry.id, _permit: permit };
         info!(registry = registry.name, trigger = trigger.as_str(), "sync started");
         let (syncs, registry) = (self.clone(), registry.clone());
-        let started = Started { registry: registry.id, name: registry.name.clone(), sync };
-        tokio::spawn(actor::along(async move {
-            let since_ms = claim.since_ms();
-            let worked = syncs.work(&registry, claim, &now).await;
-            syncs.end(&registry, sync, trigger, since_ms, worked).await;
-            drop(place);
+        let started = SyncHandle { registry: registry.id, name: registry.name.clone(), sync_id };
+        tokio::spawn(actor::inherit(async move {
+            let started_ms = claim.started_ms();
+            let result = syncs.run_sync(&registry, claim, &progress).await;
+            syncs.record_result(&registry, sync_id, trigger, started_ms, result).await;
+            drop(guard);
         }));
         Ok(started)
     }
 
-    /// Works for as long as the claim is held, the time lasts, and this router does not stop.
-    async fn work(&self, registry: &Registry, mut claim: SyncClaim, now: &ProgressHandle) -> SyncResult {
+    /// Runs a sync until it finishes, loses its claim or times out, or the router shuts down.
+    async fn run_sync(&self, registry: &Registry, mut claim: SyncClaim, progress: &ProgressHandle) -> SyncResult {
         let Some(fetch) = &registry.settings.fetch else {
             return SyncResult::failed("the registry has no source URL");
         };
         let key = match fetch.key.as_ref().map(|key| self.secrets.open(registry.id, key)).transpose() {
             Ok(key) => key,
-            Err(why) => return SyncResult::failed(why.to_string()),
+            Err(reason) => return SyncResult::failed(reason.to_string()),
         };
         let stop = self.stop.child_token();
-        let limit = self.limit(registry);
-        let work = SyncRun {
+        let rate_limit = self.rate_limit(registry);
+        let sync_run = SyncRun {
             cluster: &self.cluster,
             imports: &self.imports,
             options: &self.options.sync,
             spool_dir: &self.options.spool_dir,
             max_bytes: self.options.import.max_bytes,
             max_files: self.options.import.max_files,
-            limit: &limit,
-            seen: &self.shared.seen,
-            now,
+            rate_limit: &rate_limit,
+            file_cache: &self.shared.file_cache,
+            progress,
             stop: &stop,
-            began_ms: claim.since_ms(),
+            started_ms: claim.started_ms(),
         };
-        let working = work.run(registry, &fetch.url, key.as_deref());
-        tokio::pin!(working);
-        let why = tokio::select! {
-            worked = &mut working => {
-                let why = "this router is shutting down";
-                return if self.stop.is_cancelled() { worked.unless_done(why) } else { worked };
+        let running = sync_run.run(registry, &fetch.url, key.as_deref());
+        tokio::pin!(running);
+        let reason = tokio::select! {
+            result = &mut running => {
+                let reason = "this router is shutting down";
+                return if self.stop.is_cancelled() { result.with_abort_reason(reason) } else { result };
             }
-            why = claim.keep() => why,
+            reason = claim.keep_alive() => reason,
             () = sleep(Duration::from_secs(self.options.sync.limit_s)) => "the sync timed out".into(),
         };
         stop.cancel();
-        working.await.unless_done(&why)
+        running.await.with_abort_reason(&reason)
     }
 
-    /// Records what came of a sync, and when the next one is due.
-    async fn end(&self, registry: &Registry, sync: u128, trigger: Trigger, since_ms: u64, worked: SyncResult) {
+    /// Records a sync's result and when the next one is due.
+    async fn record_result(
+        &self,
+        registry: &Registry,
+        sync_id: u128,
+        trigger: Trigger,
+        started_ms: u64,
+        result: SyncResult,
+    ) {
         let now_ms = (self.clock)();
-        telemetry::sync(worked.outcome.as_str());
-        match worked.outcome {
+        telemetry::record_sync(result.outcome.as_str());
+        match result.outcome {
             Outcome::Failed | Outcome::Held => {
-                warn!(registry = registry.name, outcome = worked.outcome.as_str(), why = worked.message, "sync ended");
+                warn!(registry = registry.name, outcome = result.outcome.as_str(), why = result.message, "sync ended");
             }
             Outcome::Done | Outcome::Skipped => {
-                info!(registry = registry.name, outcome = worked.outcome.as_str(), "sync ended");
+                info!(registry = registry.name, outcome = result.outcome.as_str(), "sync ended");
             }
         }
-        let known = self.cluster.known();
-        let current = known.catalog.registries.get(&registry.id).unwrap_or(registry);
+        let snapshot = self.cluster.snapshot();
+        let current = snapshot.catalog.registries.get(&registry.id).unwrap_or(registry);
         let retry_ms = self.options.sync.retry_s * 1_000;
         let stopping = self.stop.is_cancelled();
-        // What a router that stops did not finish stays due: another one takes it at once.
+        // A sync that is interrupted by shutdown stays due, so another router takes it over immediately.
         let next_ms = match trigger {
-            Trigger::Schedule if !stopping || worked.outcome != Outcome::Failed => {
-                due::next_after(current, worked.outcome, retry_ms, now_ms)
+            Trigger::Schedule if !stopping || result.outcome != Outcome::Failed => {
+                due::next_after_sync(current, result.outcome, retry_ms, now_ms)
             }
             _ => None,
         };
-        let record = worked.record(sync, trigger, since_ms, now_ms);
+        let record = result.into_record(sync_id, trigger, started_ms, now_ms);
         let change = Change::EndSync { registry: registry.id, record, next_ms };
-        for _ in 0..if stopping { 1 } else { TELLS } {
-            match self.cluster.propose(&change, PROPOSE).await {
+        for _ in 0..if stopping { 1 } else { MAX_RECORD_ATTEMPTS } {
+            match self.cluster.propose(&change, PROPOSE_TIMEOUT).await {
                 Ok(_) => return,
                 Err(error) => debug!(%error, "failed to record sync result"),
             }
         }
-        // Its claim runs out, and whoever sees that records that this router was gone.
+        // The claim will expire, and the router that notices records the sync as abandoned.
         warn!(registry = registry.name, "sync result was not recorded");
     }
 
-    /// How often a registry's source may be asked, over all that this router asks it.
-    fn limit(&self, registry: &Registry) -> RateLimit {
-        let wanted = registry.settings.rate_limit.max(1);
-        let mut limits = self.shared.limits.lock();
-        let limit = limits.entry(registry.id).or_insert_with(|| RateLimit::new(wanted));
-        if limit.per_second() != wanted {
-            *limit = RateLimit::new(wanted);
+    /// Returns the rate limiter that all of this router's requests to a registry's source share.
+    fn rate_limit(&self, registry: &Registry) -> RateLimit {
+        let per_second = registry.settings.rate_limit.max(1);
+        let mut rate_limits = self.shared.rate_limits.lock();
+        let limit = rate_limits.entry(registry.id).or_insert_with(|| RateLimit::new(per_second));
+        if limit.per_second() != per_second {
+            *limit = RateLimit::new(per_second);
         }
         limit.clone()
     }
 }
 
-/// Whether both name the same state or country: TX, tx and US-TX do.
-fn same_place(known: &str, wanted: &str) -> bool {
-    let plain = |text: &str| text.trim().to_ascii_uppercase().trim_start_matches("US-").to_owned();
-    plain(known) == plain(wanted)
+/// Compares jurisdictions, ignoring case and a `US-` prefix: `TX`, `tx` and `US-TX` are equal.
+fn same_jurisdiction(actual: &str, wanted: &str) -> bool {
+    let normalize = |text: &str| text.trim().to_ascii_uppercase().trim_start_matches("US-").to_owned();
+    normalize(actual) == normalize(wanted)
 }
 
 // === impl SyncResult ===
 
 impl SyncResult {
-    /// The same if it went well; else it was stopped because of this.
-    fn unless_done(self, why: &str) -> Self {
+    /// If the sync failed, replaces its message with the reason that it was aborted.
+    fn with_abort_reason(self, reason: &str) -> Self {
         match self.outcome {
-            Outcome::Failed => Self { message: format!("{why}; the previous list remains active"), ..self },
+            Outcome::Failed => Self { message: format!("{reason}; the previous list remains active"), ..self },
             _ => self,
         }
     }
 
-    fn record(self, sync: u128, trigger: Trigger, started_ms: u64, completed_ms: u64) -> SyncRecord {
+    fn into_record(self, sync_id: u128, trigger: Trigger, started_ms: u64, completed_ms: u64) -> SyncRecord {
         let SyncResult { outcome, version, added, removed, unchanged, message } = self;
-        SyncRecord { sync, trigger, started_ms, completed_ms, outcome, version, added, removed, unchanged, message }
+        SyncRecord {
+            sync: sync_id,
+            trigger,
+            started_ms,
+            completed_ms,
+            outcome,
+            version,
+            added,
+            removed,
+            unchanged,
+            message,
+        }
     }
 }

@@ -12,7 +12,7 @@ use dnc_audit::Audit;
 use dnc_backup::Backups;
 use dnc_events::webhooks::Webhooks;
 
-use crate::Operators;
+use crate::ClusterAdmin;
 
 dnc_proto::handlers!(operate, OperateApi);
 dnc_api::from_failures!(crate::Error);
@@ -20,7 +20,7 @@ dnc_api::from_failures!(crate::Error);
 /// The router service for cluster operations and findings.
 pub struct OperateApi {
     /// Cluster status and plans.
-    pub operators: Operators,
+    pub admin: ClusterAdmin,
     /// For findings about the audit log.
     pub audit: Audit,
     /// For findings about backups.
@@ -41,6 +41,6 @@ impl Service for OperateApi {
     }
 
     fn tasks(&self, context: &Context) -> Vec<Task> {
-        vec![Box::pin(self.operators.clone().measure_zones(context.stop.clone()))]
+        vec![Box::pin(self.admin.clone().update_zone_metrics(context.stop.clone()))]
     }
 }

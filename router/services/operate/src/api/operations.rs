@@ -1,4 +1,4 @@
-//! Cluster administration and findings.
+//! RPC handlers for cluster administration and findings (the issues that `dnc doctor` reports).
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use dnc_core::tenant::DEFAULT_TENANT_ID;
 use dnc_proto::v1;
 
 use crate::OperateApi;
-use crate::findings::{self, Facts};
+use crate::findings::{self, FindingInputs};
 
 impl OperateApi {
     pub(crate) async fn get_cluster_status(
@@ -15,28 +15,32 @@ impl OperateApi {
         call: &Call,
         _: v1::GetClusterStatusRequest,
     ) -> Result<v1::ClusterStatus> {
-        let status = self.operators.status(call.is_ready()).await;
+        let status = self.admin.status(call.is_ready()).await;
         let findings = self.findings(call, &status, false).await?.findings;
         Ok(v1::ClusterStatus { findings, ..status })
     }
 
     pub(crate) async fn list_findings(&self, call: &Call, _: v1::ListFindingsRequest) -> Result<v1::Findings> {
         let status = match call.principal()?.tenant {
-            None => Arc::new(self.operators.status(call.is_ready()).await),
-            Some(_) => self.operators.recent_status(call.is_ready()).await,
+            None => Arc::new(self.admin.status(call.is_ready()).await),
+            Some(_) => self.admin.cached_status(call.is_ready()).await,
         };
         self.findings(call, &status, true).await
     }
 
     async fn findings(&self, call: &Call, status: &v1::ClusterStatus, with_problems: bool) -> Result<v1::Findings> {
-        let by = call.principal()?;
+        let principal = call.principal()?;
         let audit = async {
-            // Until then the log is not open, which is no fault.
-            if by.tenant.is_none() && call.is_ready() { self.audit.status(DEFAULT_TENANT_ID).await.ok() } else { None }
+            // The audit log is not open until the router is ready, and that should not be reported as a finding.
+            if principal.tenant.is_none() && call.is_ready() {
+                self.audit.status(DEFAULT_TENANT_ID).await.ok()
+            } else {
+                None
+            }
         };
         let (audit, webhooks) = tokio::join!(audit, self.webhooks.list_all());
-        let facts = Facts {
-            catalog: &call.cluster.known().catalog,
+        let inputs = FindingInputs {
+            catalog: &call.cluster.snapshot().catalog,
             problems: if with_problems { &status.problems } else { &[] },
             members: &status.members,
             audit: audit.as_ref(),
@@ -45,31 +49,31 @@ impl OperateApi {
             today: dnc_clock::today(),
             now_ms: dnc_clock::now_ms(),
         };
-        Ok(findings::list(&facts, &by))
+        Ok(findings::list(&inputs, &principal))
     }
 
     pub(crate) async fn confirm_clock(&self, _: &Call, request: v1::ConfirmClockRequest) -> Result<v1::ConfirmedClock> {
-        Ok(self.operators.confirm_clock(request).await?)
+        Ok(self.admin.confirm_clock(request).await?)
     }
 
     pub(crate) async fn list_nodes(&self, _: &Call, _: v1::ListNodesRequest) -> Result<v1::ClusterNodes> {
-        Ok(self.operators.nodes().await)
+        Ok(self.admin.nodes().await)
     }
 
     pub(crate) async fn list_shards(&self, _: &Call, _: v1::ListShardsRequest) -> Result<v1::ClusterShards> {
-        Ok(self.operators.shards().await)
+        Ok(self.admin.shards().await)
     }
 
     pub(crate) async fn preview_plan(&self, _: &Call, request: v1::PreviewPlanRequest) -> Result<v1::PlanPreview> {
-        Ok(self.operators.preview(request).await?)
+        Ok(self.admin.preview(request).await?)
     }
 
     pub(crate) async fn apply_plan(&self, _: &Call, request: v1::ApplyPlanRequest) -> Result<v1::PlanStarted> {
-        Ok(self.operators.apply(request).await?)
+        Ok(self.admin.apply(request).await?)
     }
 
     pub(crate) async fn drain_node(&self, _: &Call, request: v1::DrainNodeRequest) -> Result<v1::PlanStarted> {
-        Ok(self.operators.drain(request).await?)
+        Ok(self.admin.drain(request).await?)
     }
 
     pub(crate) async fn recommission_node(
@@ -77,35 +81,35 @@ impl OperateApi {
         _: &Call,
         request: v1::RecommissionNodeRequest,
     ) -> Result<v1::ClusterNode> {
-        Ok(self.operators.recommission(request).await?)
+        Ok(self.admin.recommission(request).await?)
     }
 
     pub(crate) async fn replace_node(&self, _: &Call, request: v1::ReplaceNodeRequest) -> Result<v1::PlanStarted> {
-        Ok(self.operators.replace(request).await?)
+        Ok(self.admin.replace(request).await?)
     }
 
     pub(crate) async fn retire_node(&self, _: &Call, request: v1::RetireNodeRequest) -> Result<v1::NodeRetired> {
-        Ok(self.operators.retire(request).await?)
+        Ok(self.admin.retire(request).await?)
     }
 
     pub(crate) async fn replace_voter(&self, _: &Call, request: v1::ReplaceVoterRequest) -> Result<v1::VoterReplaced> {
-        Ok(self.operators.replace_voter(request).await?)
+        Ok(self.admin.replace_voter(request).await?)
     }
 
     pub(crate) async fn add_voter(&self, _: &Call, request: v1::AddVoterRequest) -> Result<v1::VoterAdded> {
-        Ok(self.operators.add_voter(request).await?)
+        Ok(self.admin.add_voter(request).await?)
     }
 
     pub(crate) async fn remove_voter(&self, _: &Call, request: v1::RemoveVoterRequest) -> Result<v1::VoterRemoved> {
-        Ok(self.operators.remove_voter(request).await?)
+        Ok(self.admin.remove_voter(request).await?)
     }
 
     pub(crate) async fn cancel_plan(&self, _: &Call, request: v1::CancelPlanRequest) -> Result<v1::PlanProgress> {
-        Ok(self.operators.cancel(request).await?)
+        Ok(self.admin.cancel(request).await?)
     }
 
     pub(crate) async fn get_plan_history(&self, _: &Call, _: v1::GetPlanHistoryRequest) -> Result<v1::PlanHistory> {
-        Ok(self.operators.history().await)
+        Ok(self.admin.history().await)
     }
 
     pub(crate) async fn preview_recovery(
@@ -113,22 +117,22 @@ impl OperateApi {
         _: &Call,
         _: v1::PreviewRecoveryRequest,
     ) -> Result<v1::RecoveryPreview> {
-        Ok(self.operators.preview_recovery().await?)
+        Ok(self.admin.preview_recovery().await?)
     }
 
     pub(crate) async fn recover_shards(&self, _: &Call, request: v1::RecoverShardsRequest) -> Result<v1::Recovery> {
-        Ok(self.operators.recover(request).await?)
+        Ok(self.admin.recover(request).await?)
     }
 
     pub(crate) async fn explain(&self, _: &Call, request: v1::ExplainRequest) -> Result<v1::Explanation> {
-        Ok(self.operators.explain(request).await?)
+        Ok(self.admin.explain(request).await?)
     }
 
     pub(crate) async fn get_upgrade(&self, _: &Call, _: v1::GetUpgradeRequest) -> Result<v1::ClusterUpgrade> {
-        Ok(self.operators.upgrade().await)
+        Ok(self.admin.upgrade().await)
     }
 
     pub(crate) async fn hold_level(&self, _: &Call, request: v1::HoldLevelRequest) -> Result<v1::ClusterUpgrade> {
-        Ok(self.operators.hold_level(request).await?)
+        Ok(self.admin.hold_level(request).await?)
     }
 }

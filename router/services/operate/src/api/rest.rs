@@ -7,7 +7,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use dnc_api::Call;
 use dnc_api::rest::{KeyHeader, NamePath, OptionalBody, Params, PhoneText, Problem, WriteId, body_problem};
-use dnc_core::failure::{Failure, Invalid};
+use dnc_core::failure::{Failure, InvalidField};
 use dnc_proto::v1;
 use dnc_proto::v1::explain_request::What;
 use serde::Deserialize;
@@ -17,11 +17,11 @@ use utoipa_axum::routes;
 
 use crate::OperateApi;
 
-/// What is to be explained: one of these.
+/// The subject to explain. Exactly one parameter must be set.
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct WhyParams {
+pub struct ExplainParams {
     /// Explain the shard that stores this phone number.
     #[param(value_type = Option<PhoneText>, nullable = false)]
     phone_number: Option<String>,
@@ -33,9 +33,9 @@ pub struct WhyParams {
     node: Option<u64>,
 }
 
-/// The routes.
+/// Returns the routes that do not take an `Idempotency-Key`.
 pub fn routes() -> OpenApiRouter<Arc<OperateApi>> {
-    OpenApiRouter::new().routes(routes!(why))
+    OpenApiRouter::new().routes(routes!(explain))
 }
 
 /// The routes that take an `Idempotency-Key`.
@@ -61,12 +61,12 @@ pub async fn drain(
     call: Call,
     NamePath(node): NamePath,
     id: WriteId,
-    OptionalBody(asked): OptionalBody<v1::ApplyPlanRequest>,
+    OptionalBody(request): OptionalBody<v1::ApplyPlanRequest>,
 ) -> Result<(StatusCode, Json<v1::PlanStarted>), Problem> {
-    let node = node.parse().map_err(|_| Problem::field("id", &Invalid::new("id", "must be a numeric node ID")))?;
-    let request_id = id.named(&asked.request_id).map_err(Problem::in_body)?;
-    let started = api.drain_node(&call, v1::DrainNodeRequest { node, throttle: asked.throttle, request_id }).await;
-    Ok((StatusCode::ACCEPTED, Json(started.map_err(|why| body_problem(why, &[]))?)))
+    let node = node.parse().map_err(|_| Problem::field("id", &InvalidField::new("id", "must be a numeric node ID")))?;
+    let request_id = id.named(&request.request_id).map_err(Problem::in_body)?;
+    let started = api.drain_node(&call, v1::DrainNodeRequest { node, throttle: request.throttle, request_id }).await;
+    Ok((StatusCode::ACCEPTED, Json(started.map_err(|error| body_problem(error, &[]))?)))
 }
 
 /// Explains the state of a shard, a node or a phone number's shard, and what to do about it.
@@ -75,25 +75,29 @@ pub async fn drain(
     path = "/api/v1/cluster/why",
     operation_id = "explain",
     tag = "cluster",
-    params(WhyParams),
+    params(ExplainParams),
     responses(
         (status = 200, description = "The explanation.", body = v1::Explanation),
         (status = 404, description = "Shard or node not found.")
     )
 )]
-pub async fn why(
+pub async fn explain(
     State(api): State<Arc<OperateApi>>,
     call: Call,
-    Params(params): Params<WhyParams>,
+    Params(params): Params<ExplainParams>,
 ) -> Result<Json<v1::Explanation>, Problem> {
-    let what = match (params.phone_number, params.shard, params.node) {
+    let subject = match (params.phone_number, params.shard, params.node) {
         (Some(number), None, None) => What::PhoneNumber(number),
         (None, Some(shard), None) => What::Shard(shard),
         (None, None, Some(node)) => What::Node(node),
         _ => return Err(Problem::malformed("specify exactly one of phone_number, shard and node")),
     };
-    api.explain(&call, v1::ExplainRequest { what: Some(what) }).await.map(Json).map_err(|why| match why.0.invalid() {
-        Some(invalid) if invalid.field == "phone_number" => Problem::not_a_number("phone_number", &invalid.detail),
-        _ => body_problem(why, &[]),
+    api.explain(&call, v1::ExplainRequest { what: Some(subject) }).await.map(Json).map_err(|error| {
+        match error.0.invalid_field() {
+            Some(invalid) if invalid.field == "phone_number" => {
+                Problem::invalid_number("phone_number", &invalid.detail)
+            }
+            _ => body_problem(error, &[]),
+        }
     })
 }

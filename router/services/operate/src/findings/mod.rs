@@ -1,4 +1,5 @@
-//! Everything that needs attention, with the fix for each, as far as a client may see it. Pure.
+//! Computes findings: issues that need attention, each with its fix, limited to those that the client may see. Does no
+//! I/O.
 
 mod lists;
 mod operations;
@@ -15,36 +16,36 @@ use dnc_diagnostic::Reason;
 use dnc_proto::v1;
 use jiff::civil::Date;
 
-/// The most findings in a response.
+/// The maximum number of findings in a response.
 const MAX_FINDINGS: usize = 500;
 const DAY_MS: u64 = 86_400_000;
 
-/// What findings are made from.
-pub struct Facts<'a> {
-    /// The catalog.
+/// The cluster state from which findings are computed.
+pub struct FindingInputs<'a> {
+    /// The cluster metadata.
     pub catalog: &'a Catalog,
-    /// The cluster's problems.
+    /// The problems from the cluster status.
     pub problems: &'a [v1::ClusterProblem],
-    /// Its processes.
+    /// The cluster's meta voters, nodes and routers.
     pub members: &'a [v1::ClusterMember],
     /// The audit log's status, if it is known.
     pub audit: Option<&'a v1::AuditStatus>,
     /// The state of this router's backup location.
     pub backup: &'a BackupStatus,
-    /// The webhooks of all tenants, and whether each is abandoned: no router runs its delivery, or one has paused it after a day of failures.
+    /// The webhooks of all tenants, with their delivery state.
     pub webhooks: &'a [(TenantId, v1::Webhook)],
     /// The cluster's date.
     pub today: Date,
-    /// Its time, in milliseconds since 1970.
+    /// The cluster's time, in Unix milliseconds.
     pub now_ms: u64,
 }
 
-/// The most severe comes first.
+/// Ordered from most to least severe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Severity {
-    /// Numbers are UNKNOWN, or data is at risk.
+    /// Checks return UNKNOWN, or data is at risk.
     Critical,
-    /// That will happen, or calls are allowed that a list would block.
+    /// The issue will become critical, or calls are allowed that a list would block.
     Warning,
     Info,
 }
@@ -59,25 +60,25 @@ struct Finding {
 }
 
 /// The findings that a client may see, most severe first.
-pub fn list(facts: &Facts<'_>, by: &Principal) -> v1::Findings {
-    let mut found = match by.tenant {
-        None => operations::all(facts),
-        Some(_) => operations::outage(facts).into_iter().collect(),
+pub fn list(inputs: &FindingInputs<'_>, principal: &Principal) -> v1::Findings {
+    let mut findings = match principal.tenant {
+        None => operations::all(inputs),
+        Some(_) => operations::outage(inputs).into_iter().collect(),
     };
-    // The restore brings the lists, and they cannot be loaded before it.
-    if !facts.catalog.is_kept_empty() {
-        found.extend(lists::all(facts, by.tenant));
+    // Skip list findings while a restore is pending: it brings the lists, and none can be loaded before it.
+    if !inputs.catalog.is_kept_empty() {
+        findings.extend(lists::all(inputs, principal.tenant));
     }
-    found.extend(tenants::all(facts, by));
-    found.extend(policies::closures(facts, by.tenant));
-    found.sort_by_key(|finding| finding.severity);
-    let omitted = found.len().saturating_sub(MAX_FINDINGS) as u64;
-    let findings = found.into_iter().take(MAX_FINDINGS).map(|finding| finding.shown(facts.catalog)).collect();
+    findings.extend(tenants::all(inputs, principal));
+    findings.extend(policies::unenforced_closures(inputs, principal.tenant));
+    findings.sort_by_key(|finding| finding.severity);
+    let omitted = findings.len().saturating_sub(MAX_FINDINGS) as u64;
+    let findings = findings.into_iter().take(MAX_FINDINGS).map(|finding| finding.into_proto(inputs.catalog)).collect();
     v1::Findings { findings, omitted }
 }
 
-/// "1 day" or "3 days".
-fn days(count: i64) -> String {
+/// Formats a count as "1 day" or "3 days".
+fn format_days(count: i64) -> String {
     if count == 1 { "1 day".into() } else { format!("{count} days") }
 }
 
@@ -86,11 +87,11 @@ impl Finding {
         Self { severity, reason, message: message.into(), fix: fix.into(), tenant: None, subject: String::new() }
     }
 
-    fn about(self, tenant: Option<TenantId>, subject: &str) -> Self {
+    fn with_subject(self, tenant: Option<TenantId>, subject: &str) -> Self {
         Self { tenant, subject: subject.into(), ..self }
     }
 
-    fn shown(self, catalog: &Catalog) -> v1::Finding {
+    fn into_proto(self, catalog: &Catalog) -> v1::Finding {
         let severity = match self.severity {
             Severity::Critical => "critical",
             Severity::Warning => "warning",

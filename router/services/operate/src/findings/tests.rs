@@ -1,4 +1,4 @@
-use dnc_cluster::testing::{Fake, activate};
+use dnc_cluster::testing::{FakeCluster, activate};
 use dnc_core::access::{ApiKey, KeyRecord, Role};
 use dnc_core::catalog::Change;
 use dnc_core::ids::RegistryId;
@@ -10,10 +10,10 @@ use super::*;
 
 const NOW_MS: u64 = 100 * DAY_MS;
 
-fn loaded() -> Catalog {
-    let fake = Fake::upgraded();
-    fake.tenant("acme");
-    let mut catalog = fake.known().catalog.clone();
+fn catalog_with_list() -> Catalog {
+    let fake = FakeCluster::upgraded();
+    fake.create_tenant("acme");
+    let mut catalog = fake.snapshot().catalog.clone();
     let federal = catalog.registries.get_mut(&RegistryId(1)).expect("federal");
     assert_eq!(federal.kind, RegistryKind::Federal);
     federal.settings.jurisdiction = "US".into();
@@ -21,27 +21,31 @@ fn loaded() -> Catalog {
     catalog
 }
 
-fn facts<'a>(catalog: &'a Catalog, backup: &'a BackupStatus) -> Facts<'a> {
+fn inputs<'a>(catalog: &'a Catalog, backup: &'a BackupStatus) -> FindingInputs<'a> {
     let today = dnc_clock::today();
-    Facts { catalog, problems: &[], members: &[], audit: None, backup, webhooks: &[], today, now_ms: NOW_MS }
+    FindingInputs { catalog, problems: &[], members: &[], audit: None, backup, webhooks: &[], today, now_ms: NOW_MS }
 }
 
-fn backed_up(lag_ms: u64) -> BackupStatus {
+fn backup_with_lag(lag_ms: u64) -> BackupStatus {
     let recovery_point_ms = Some(NOW_MS - lag_ms);
     BackupStatus { is_configured: true, expected_since_ms: Some(0), recovery_point_ms, ..BackupStatus::default() }
 }
 
-fn codes(facts: &Facts<'_>, tenant: Option<u32>, role: Role) -> Vec<String> {
-    let by = Principal { tenant: tenant.map(TenantId), role, ..Principal::admin("tests") };
-    list(facts, &by).findings.into_iter().map(|it| format!("{} {}", it.severity, it.code)).collect()
+fn codes(inputs: &FindingInputs<'_>, tenant: Option<u32>, role: Role) -> Vec<String> {
+    let principal = Principal { tenant: tenant.map(TenantId), role, ..Principal::admin("tests") };
+    list(inputs, &principal)
+        .findings
+        .into_iter()
+        .map(|finding| format!("{} {}", finding.severity, finding.code))
+        .collect()
 }
 
 #[test]
-fn a_list_is_a_warning_in_its_last_week_and_critical_once_it_has_expired() {
-    let (catalog, backup) = (loaded(), backed_up(5_000));
+fn list_warns_in_its_last_week_and_is_critical_once_expired() {
+    let (catalog, backup) = (catalog_with_list(), backup_with_lag(5_000));
     let after = |days: i64| {
-        let facts = Facts { today: dnc_clock::today() + days.days(), ..facts(&catalog, &backup) };
-        codes(&facts, None, Role::Admin).swap_remove(0)
+        let later = FindingInputs { today: dnc_clock::today() + days.days(), ..inputs(&catalog, &backup) };
+        codes(&later, None, Role::Admin).swap_remove(0)
     };
     let expected =
         ["warning state_list_missing", "warning list_expiring", "warning list_expiring", "critical list_expired"];
@@ -50,16 +54,16 @@ fn a_list_is_a_warning_in_its_last_week_and_critical_once_it_has_expired() {
 
 #[test]
 fn retiring_the_last_federal_registry_is_critical() {
-    let (mut catalog, backup) = (loaded(), backed_up(5_000));
+    let (mut catalog, backup) = (catalog_with_list(), backup_with_lag(5_000));
     catalog.registries.get_mut(&RegistryId(1)).expect("federal").retired = true;
     for tenant in [None, Some(DEFAULT_TENANT_ID.0)] {
-        assert_eq!(codes(&facts(&catalog, &backup), tenant, Role::Admin)[0], "critical registry_missing");
+        assert_eq!(codes(&inputs(&catalog, &backup), tenant, Role::Admin)[0], "critical registry_missing");
     }
 }
 
 #[test]
 fn an_expired_area_code_does_not_hide_the_next_one_to_expire() {
-    let (mut catalog, backup) = (loaded(), backed_up(5_000));
+    let (mut catalog, backup) = (catalog_with_list(), backup_with_lag(5_000));
     let dated = |area: &str, age: i64| {
         let list_date = dnc_clock::today() - age.days();
         let source = Source { list_date, file: "x.txt".into(), sha256: [0; 32], numbers: 0, changed: None };
@@ -69,9 +73,12 @@ fn an_expired_area_code_does_not_hide_the_next_one_to_expire() {
     let version = federal.versions.values_mut().next_back().expect("a version");
     let VersionState::Sealed(content) = &mut version.state else { panic!("not sealed") };
     content.coverage = Coverage::Areas([dated("212", 0), dated("213", 31), dated("312", 33)].into());
-    let found = list(&facts(&catalog, &backup), &Principal::admin("tests")).findings;
-    let ages: Vec<&str> =
-        found.iter().filter(|it| it.code.starts_with("list_expir")).map(|it| it.message.as_str()).collect();
+    let findings = list(&inputs(&catalog, &backup), &Principal::admin("tests")).findings;
+    let ages: Vec<&str> = findings
+        .iter()
+        .filter(|finding| finding.code.starts_with("list_expir"))
+        .map(|finding| finding.message.as_str())
+        .collect();
     let expected = [
         "the list in registry federal expired 2 days ago: numbers in 312 are UNKNOWN",
         "the list in registry federal expires at the end of today (UTC): numbers in 213 will be UNKNOWN",
@@ -80,17 +87,18 @@ fn an_expired_area_code_does_not_hide_the_next_one_to_expire() {
 }
 
 #[test]
-fn a_cluster_without_a_list_or_with_a_lagging_backup_is_critical() {
-    let (empty, behind) = (Fake::upgraded().known().catalog.clone(), backed_up(61_000));
-    assert_eq!(codes(&facts(&empty, &behind), None, Role::Reader), ["critical backup_lag", "critical list_missing"]);
+fn missing_list_and_lagging_backup_are_critical() {
+    let (empty, behind) = (FakeCluster::upgraded().snapshot().catalog.clone(), backup_with_lag(61_000));
+    assert_eq!(codes(&inputs(&empty, &behind), None, Role::Reader), ["critical backup_lag", "critical list_missing"]);
     assert!(
-        codes(&facts(&loaded(), &BackupStatus::default()), None, Role::Reader).contains(&"warning backup_off".into())
+        codes(&inputs(&catalog_with_list(), &BackupStatus::default()), None, Role::Reader)
+            .contains(&"warning backup_off".into())
     );
 }
 
 #[test]
-fn a_tenant_sees_only_its_own_findings_and_keys_need_their_permission() {
-    let (mut catalog, backup) = (loaded(), backed_up(61_000));
+fn findings_are_filtered_by_tenant_and_permission() {
+    let (mut catalog, backup) = (catalog_with_list(), backup_with_lag(61_000));
     let stage = "shadow".parse().ok();
     catalog.apply(Change::SetRollout { tenant: DEFAULT_TENANT_ID, registry: RegistryId(1), stage });
     let key = |digest: u8, days: u64| {
@@ -110,7 +118,7 @@ fn a_tenant_sees_only_its_own_findings_and_keys_need_their_permission() {
     let problems =
         [v1::ClusterProblem { severity: "down".into(), what: "node 3 at 10.0.0.3".into(), ..Default::default() }];
     let webhooks = [(DEFAULT_TENANT_ID, v1::Webhook { state: "failing".into(), ..Default::default() })];
-    let all = Facts { problems: &problems, webhooks: &webhooks, ..facts(&catalog, &backup) };
+    let all = FindingInputs { problems: &problems, webhooks: &webhooks, ..inputs(&catalog, &backup) };
     assert_eq!(codes(&all, Some(2), Role::Admin), ["critical cluster_down", "warning key_expiring"]);
     assert_eq!(codes(&all, Some(2), Role::Compliance), ["critical cluster_down"]);
     let own = [
@@ -121,29 +129,30 @@ fn a_tenant_sees_only_its_own_findings_and_keys_need_their_permission() {
     ];
     assert_eq!(codes(&all, Some(1), Role::Admin), own);
     assert_eq!(codes(&all, None, Role::Admin).len(), 6);
-    let by = Principal { tenant: Some(TenantId(2)), ..Principal::admin("tests") };
-    assert!(!format!("{:?}", list(&all, &by)).contains("10.0.0.3"));
+    let principal = Principal { tenant: Some(TenantId(2)), ..Principal::admin("tests") };
+    assert!(!format!("{:?}", list(&all, &principal)).contains("10.0.0.3"));
     catalog.apply(key(2, 90));
-    assert!(codes(&facts(&catalog, &backup), Some(2), Role::Admin).is_empty(), "the key has a successor");
+    assert!(codes(&inputs(&catalog, &backup), Some(2), Role::Admin).is_empty(), "the key has a successor");
 }
 
 #[test]
 fn a_corrupt_change_log_is_critical_and_counts_as_lag() {
-    let log_damage = Some(dnc_backup::Damage { file: Some("a.changes".into()), complete_through_ms: NOW_MS - 90_000 });
-    let backup = BackupStatus { log_damage, ..backed_up(1_000) };
-    assert_eq!(codes(&facts(&loaded(), &backup), None, Role::Reader)[0], "critical backup_corrupt");
+    let corruption =
+        Some(dnc_backup::LogCorruption { file: Some("a.changes".into()), complete_through_ms: NOW_MS - 90_000 });
+    let backup = BackupStatus { log_corruption: corruption, ..backup_with_lag(1_000) };
+    assert_eq!(codes(&inputs(&catalog_with_list(), &backup), None, Role::Reader)[0], "critical backup_corrupt");
     assert_eq!(backup.lag_ms(NOW_MS), Some(90_000));
 }
 
 #[test]
-fn a_fix_names_the_tenant_for_a_cluster_wide_key_only() {
-    let (catalog, backup) = (loaded(), backed_up(0));
+fn fix_includes_tenant_flag_only_for_cluster_wide_key() {
+    let (catalog, backup) = (catalog_with_list(), backup_with_lag(0));
     let paused = v1::Webhook { name: "crm".into(), state: "paused".into(), ..Default::default() };
     let webhooks = [(DEFAULT_TENANT_ID, paused.clone()), (TenantId(2), paused)];
     let fixes = |tenant| -> Vec<String> {
-        let by = Principal { tenant, ..Principal::admin("tests") };
-        let found = list(&Facts { webhooks: &webhooks, ..facts(&catalog, &backup) }, &by).findings;
-        found.into_iter().filter(|it| it.code == "webhook_paused").map(|it| it.fix).collect()
+        let principal = Principal { tenant, ..Principal::admin("tests") };
+        let findings = list(&FindingInputs { webhooks: &webhooks, ..inputs(&catalog, &backup) }, &principal).findings;
+        findings.into_iter().filter(|finding| finding.code == "webhook_paused").map(|finding| finding.fix).collect()
     };
     let fix = "resume it: dnc webhook resume crm";
     assert_eq!(fixes(None), [fix.to_owned(), format!("{fix} --tenant acme")]);
@@ -151,8 +160,8 @@ fn a_fix_names_the_tenant_for_a_cluster_wide_key_only() {
 }
 
 #[test]
-fn a_webhook_is_critical_when_its_failures_pause_it_or_no_router_delivers_it() {
-    let (catalog, backup) = (loaded(), backed_up(0));
+fn auto_paused_or_stalled_webhook_is_critical() {
+    let (catalog, backup) = (catalog_with_list(), backup_with_lag(0));
     for (state, problem_code, expected) in [
         ("paused", "gave_up", "critical webhook_paused"),
         ("paused", "paused", "warning webhook_paused"),
@@ -160,7 +169,7 @@ fn a_webhook_is_critical_when_its_failures_pause_it_or_no_router_delivers_it() {
     ] {
         let webhook = v1::Webhook { state: state.into(), problem_code: problem_code.into(), ..Default::default() };
         let webhooks = [(DEFAULT_TENANT_ID, webhook)];
-        let found = codes(&Facts { webhooks: &webhooks, ..facts(&catalog, &backup) }, None, Role::Reader);
-        assert!(found.iter().any(|code| code == expected), "{found:?}");
+        let findings = codes(&FindingInputs { webhooks: &webhooks, ..inputs(&catalog, &backup) }, None, Role::Reader);
+        assert!(findings.iter().any(|code| code == expected), "{findings:?}");
     }
 }

@@ -1,17 +1,18 @@
-//! What is left of the shards that lost their majority, what is given up if they go on, and the words for it. Pure.
+//! Determines which shards without a quorum can restart from a surviving replica and which nodes must be abandoned, and
+//! builds the preview for the operator. Does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_core::catalog::Survivor;
 use dnc_core::ids::{NodeId, Position, ShardId};
-use dnc_core::moving::recover::{self, Outcome, Replica, Standing};
+use dnc_core::moving::recover::{self, RecoveryAssessment, ReplicaLogState, ReplicaProbe};
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::{internal as wire, v1};
 
-use super::super::overview::count;
-use super::super::snapshot::{ClusterSnapshot, Shard};
+use super::super::overview::to_u32;
+use super::super::snapshot::{ClusterSnapshot, ShardStatus};
 
-/// What is said before anything is given up.
+/// The warnings shown before every recovery.
 const WARNINGS: [&str; 5] = [
     "acknowledged writes that only the lost nodes had are lost: opt-outs and exemption revocations disappear, so \
      their numbers may be CLEAR, and removals are undone; the guarantees \"no false CLEAR\" and \"nothing \
@@ -24,104 +25,106 @@ const WARNINGS: [&str; 5] = [
      these shards are UNKNOWN until the recovery finishes",
 ];
 
-/// How the shards without a majority stand.
+/// The recovery options of the shards that have no quorum.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Assessment {
-    /// They can go on from these replicas.
-    pub from: Vec<Survivor>,
-    /// The nodes that are given up then.
-    pub lost: BTreeSet<NodeId>,
-    /// They cannot go on, and what to do.
-    pub refused: Vec<v1::UnrecoverableShard>,
-    /// Those of them that may still be decided otherwise, and have replicas on nodes that would be given up.
+    /// The replica from which each recoverable shard would restart.
+    pub survivors: Vec<Survivor>,
+    /// The nodes that the recovery would abandon.
+    pub lost_nodes: BTreeSet<NodeId>,
+    /// The shards that cannot be recovered, with advice for each.
+    pub unrecoverable: Vec<v1::UnrecoverableShard>,
+    /// Unrecoverable shards whose outcome may still change, and that have replicas on `lost_nodes`.
     undecided: BTreeSet<ShardId>,
-    /// Those of them of which nothing is left but what nodes have that would be given up, should these come back.
-    buried: BTreeSet<ShardId>,
+    /// Shards without a survivor that have replicas on `lost_nodes`. That data stays lost even if those nodes return.
+    abandoned: BTreeSet<ShardId>,
 }
 
 // === impl Assessment ===
 
 impl Assessment {
-    /// How they stand now.
-    pub fn of(picture: &ClusterSnapshot) -> Self {
-        let mut found = Self::default();
-        let mut stuck = Vec::new();
-        for shard in &picture.shards {
-            match recover::assess(shard.id, &replicas(picture, shard), picture.catalog.generation(shard.id)) {
-                Outcome::Majority => {}
-                Outcome::From(survivor, lost) => {
-                    found.from.push(survivor);
-                    found.lost.extend(lost);
+    /// Assesses every shard in `snapshot`.
+    pub fn new(snapshot: &ClusterSnapshot) -> Self {
+        let mut assessment = Self::default();
+        let mut unrecoverable = Vec::new();
+        for shard in &snapshot.shards {
+            match recover::assess(shard.id, &replica_probes(snapshot, shard), snapshot.catalog.generation(shard.id)) {
+                RecoveryAssessment::HasQuorum => {}
+                RecoveryAssessment::Recoverable(survivor, lost) => {
+                    assessment.survivors.push(survivor);
+                    assessment.lost_nodes.extend(lost);
                 }
-                Outcome::Undecided(node) => stuck.push((shard.id, Some(node))),
-                Outcome::Nothing => stuck.push((shard.id, None)),
+                RecoveryAssessment::Undecided(node) => unrecoverable.push((shard.id, Some(node))),
+                RecoveryAssessment::NoSurvivor => unrecoverable.push((shard.id, None)),
             }
         }
-        for (shard, undecided) in stuck {
-            let touched = picture.catalog.hosts(shard).iter().any(|host| found.lost.contains(host));
-            if touched {
-                let kind = if undecided.is_some() { &mut found.undecided } else { &mut found.buried };
-                kind.insert(shard);
+        for (shard, undecided) in unrecoverable {
+            let is_on_lost_node = snapshot.catalog.hosts(shard).iter().any(|host| assessment.lost_nodes.contains(host));
+            if is_on_lost_node {
+                let category = if undecided.is_some() { &mut assessment.undecided } else { &mut assessment.abandoned };
+                category.insert(shard);
             }
-            found.refused.push(refused(shard, undecided));
+            assessment.unrecoverable.push(unrecoverable_shard(shard, undecided));
         }
-        found
+        assessment
     }
 
-    /// The shards that can go on.
+    /// Returns the recoverable shards.
     pub fn shards(&self) -> BTreeSet<ShardId> {
-        self.from.iter().map(|survivor| survivor.shard).collect()
+        self.survivors.iter().map(|survivor| survivor.shard).collect()
     }
 
-    /// Why nothing is given up yet: nodes would take with them what may still be there of other shards.
-    pub fn open(&self) -> Option<String> {
+    /// Returns a message if the recovery must wait, because the abandoned nodes have replicas of undecided shards.
+    pub fn blocker(&self) -> Option<String> {
         (!self.undecided.is_empty()).then(|| {
             format!(
                 "it is not yet known whether {} can be recovered, and nodes that would be abandoned have replicas \
                  of the same shards: recovery is blocked until that is resolved",
-                names(&self.undecided, &BTreeSet::new())
+                confirmation_text(&self.undecided, &BTreeSet::new())
             )
         })
     }
 
-    /// All that is said before it is done.
-    pub fn told(&self, picture: &ClusterSnapshot) -> v1::RecoveryPreview {
-        let (shards, open) = (self.shards(), self.open());
-        let elsewhere =
-            |shard: &Shard| !shards.contains(&shard.id) && self.refused.iter().all(|stuck| stuck.shard != shard.id.0);
-        let gone = |node: &NodeId| v1::GoneNode {
+    /// Builds the preview that the operator sees before confirming.
+    pub fn preview(&self, snapshot: &ClusterSnapshot) -> v1::RecoveryPreview {
+        let (shards, blocker) = (self.shards(), self.blocker());
+        let has_quorum = |shard: &ShardStatus| {
+            !shards.contains(&shard.id) && self.unrecoverable.iter().all(|other| other.shard != shard.id.0)
+        };
+        let lost_node = |node: &NodeId| v1::GoneNode {
             node: *node,
-            address: picture.catalog.nodes.get(node).map(|node| node.addresses.service.clone()).unwrap_or_default(),
-            error: picture.answer(*node).err().unwrap_or_default().to_owned(),
-            other_replicas: count(picture.held_by(*node).filter(|(shard, _)| elsewhere(shard)).count()),
+            address: snapshot.catalog.nodes.get(node).map(|node| node.addresses.service.clone()).unwrap_or_default(),
+            error: snapshot.report(*node).err().unwrap_or_default().to_owned(),
+            other_replicas: to_u32(snapshot.replicas_on(*node).filter(|(shard, _)| has_quorum(shard)).count()),
         };
         let mut warnings: Vec<Diagnostic> = Vec::new();
         if !shards.is_empty() {
             warnings.extend(WARNINGS.map(|text| reason!("recovery_loses_data").message(text)));
-            warnings.extend((!self.buried.is_empty()).then(|| {
+            warnings.extend((!self.abandoned.is_empty()).then(|| {
                 reason!("shards_unrecoverable").message(format!(
                     "{} cannot be recovered, and the replicas on the lost nodes are abandoned too: that data \
                      stays lost even if the nodes come back",
-                    names(&self.buried, &BTreeSet::new())
+                    confirmation_text(&self.abandoned, &BTreeSet::new())
                 ))
             }));
-            warnings.extend(open.iter().map(|text| reason!("recovery_incomplete").message(text)));
+            warnings.extend(blocker.iter().map(|text| reason!("recovery_incomplete").message(text)));
         }
         v1::RecoveryPreview {
-            shards: self.from.iter().map(|survivor| left(picture, survivor)).collect(),
-            refused: self.refused.clone(),
-            gone: self.lost.iter().map(gone).collect(),
+            shards: self.survivors.iter().map(|survivor| recoverable_shard(snapshot, survivor)).collect(),
+            refused: self.unrecoverable.clone(),
+            gone: self.lost_nodes.iter().map(lost_node).collect(),
             warnings: dnc_diagnostic::messages(&warnings),
             diagnostics: warnings,
-            confirm: if open.is_some() { String::new() } else { names(&shards, &self.lost) },
-            revision: picture.catalog.revision,
+            confirm: if blocker.is_some() { String::new() } else { confirmation_text(&shards, &self.lost_nodes) },
+            revision: snapshot.catalog.revision,
         }
     }
 }
 
-/// A shard that cannot go on: this node answers and does not run its replica, or none is left.
-fn refused(shard: ShardId, undecided: Option<NodeId>) -> v1::UnrecoverableShard {
-    let (why, advice) = match undecided {
+/// Describes a shard that cannot be recovered. `undecided` is a node that responds but is not running its replica;
+/// `None` means that no replica survives.
+fn unrecoverable_shard(shard: ShardId, undecided: Option<NodeId>) -> v1::UnrecoverableShard {
+    let (diagnostic, advice) = match undecided {
         Some(node) => (
             reason!("replica_not_running", node).message(format!(
                 "node {node} is reachable but is not running its replica, so the replica may still exist"
@@ -135,138 +138,143 @@ fn refused(shard: ShardId, undecided: Option<NodeId>) -> v1::UnrecoverableShard 
              restore), and re-import the opt-outs received since then",
         ),
     };
-    v1::UnrecoverableShard { shard: shard.0, why: why.to_string(), advice: advice.to_owned(), diagnostic: Some(why) }
+    v1::UnrecoverableShard {
+        shard: shard.0,
+        why: diagnostic.to_string(),
+        advice: advice.to_owned(),
+        diagnostic: Some(diagnostic),
+    }
 }
 
-/// What is known of the replicas of a shard, and of one that is on its way.
-fn replicas(picture: &ClusterSnapshot, shard: &Shard) -> BTreeMap<NodeId, Replica> {
-    let of = |node: NodeId| match (picture.answer(node), picture.replica(shard.id, node)) {
-        (Err(_), _) => Replica::Silent,
-        (Ok(_), None) => Replica::Stopped,
-        (Ok(_), Some(replica)) => Replica::Runs(standing(replica)),
+/// Returns the state of each replica of a shard, including the target of a move in progress.
+fn replica_probes(snapshot: &ClusterSnapshot, shard: &ShardStatus) -> BTreeMap<NodeId, ReplicaProbe> {
+    let probe = |node: NodeId| match (snapshot.report(node), snapshot.replica(shard.id, node)) {
+        (Err(_), _) => ReplicaProbe::Unresponsive,
+        (Ok(_), None) => ReplicaProbe::Stopped,
+        (Ok(_), Some(replica)) => ReplicaProbe::Running(log_state(replica)),
     };
-    picture.catalog.hosts(shard.id).into_iter().map(|node| (node, of(node))).collect()
+    snapshot.catalog.hosts(shard.id).into_iter().map(|node| (node, probe(node))).collect()
 }
 
-fn standing(replica: &wire::Replica) -> Standing {
-    let at = |at: wire::LogPosition| Position { term: at.term, index: at.index };
+fn log_state(replica: &wire::Replica) -> ReplicaLogState {
+    let position = |position: wire::LogPosition| Position { term: position.term, index: position.index };
     let group = replica.group.as_ref();
     let voters = group.into_iter().flat_map(|group| &group.voters);
-    Standing {
-        last: replica.last.map(at),
-        applied: replica.applied.map(at),
+    ReplicaLogState {
+        last: replica.last.map(position),
+        applied: replica.applied.map(position),
         voters: voters.map(|set| set.nodes.iter().copied().collect()).collect(),
-        voters_at: group.and_then(|group| group.membership_at).map(at),
+        voters_at: group.and_then(|group| group.membership_at).map(position),
         generation: replica.generation,
     }
 }
 
-/// What is left of a shard.
-fn left(picture: &ClusterSnapshot, survivor: &Survivor) -> v1::RecoverableShard {
+/// Describes a recoverable shard and the log position of each of its replicas.
+fn recoverable_shard(snapshot: &ClusterSnapshot, survivor: &Survivor) -> v1::RecoverableShard {
     let replica = |node: NodeId| {
-        let said = picture.replica(survivor.shard, node);
-        let last = said.and_then(|said| said.last).unwrap_or_default();
-        let state = match said {
+        let report = snapshot.replica(survivor.shard, node);
+        let last = report.and_then(|report| report.last).unwrap_or_default();
+        let state = match report {
             None => "gone",
             Some(_) if node == survivor.node => "survivor",
             Some(_) => "left",
         };
-        let applied = said.and_then(|said| said.applied).unwrap_or_default().index;
+        let applied = report.and_then(|report| report.applied).unwrap_or_default().index;
         v1::ReplicaLeft { node, state: state.into(), term: last.term, index: last.index, applied }
     };
     v1::RecoverableShard {
         shard: survivor.shard.0,
         survivor: survivor.node,
-        replicas: picture.catalog.hosts(survivor.shard).into_iter().map(replica).collect(),
-        suppressions: picture.replica(survivor.shard, survivor.node).map_or(0, |said| said.suppressions),
+        replicas: snapshot.catalog.hosts(survivor.shard).into_iter().map(replica).collect(),
+        suppressions: snapshot.replica(survivor.shard, survivor.node).map_or(0, |report| report.suppressions),
     }
 }
 
-/// What is given up, by the names by which it is confirmed: "shard-3,shard-7..9,node-2,node-5".
-pub fn names(shards: &BTreeSet<ShardId>, nodes: &BTreeSet<NodeId>) -> String {
-    let mut runs: Vec<(u32, u32)> = Vec::new();
+/// Formats shards and nodes the way the operator confirms them: "shard-3,shard-7..9,node-2,node-5".
+pub fn confirmation_text(shards: &BTreeSet<ShardId>, nodes: &BTreeSet<NodeId>) -> String {
+    let mut ranges: Vec<(u32, u32)> = Vec::new();
     for shard in shards {
-        match runs.last_mut() {
+        match ranges.last_mut() {
             Some((_, last)) if *last + 1 == shard.0 => *last = shard.0,
-            _ => runs.push((shard.0, shard.0)),
+            _ => ranges.push((shard.0, shard.0)),
         }
     }
-    let run = |(first, last): (u32, u32)| {
+    let format_range = |(first, last): (u32, u32)| {
         if first == last { format!("shard-{first}") } else { format!("shard-{first}..{last}") }
     };
     let nodes = nodes.iter().map(|node| format!("node-{node}"));
-    runs.into_iter().map(run).chain(nodes).collect::<Vec<_>>().join(",")
+    ranges.into_iter().map(format_range).chain(nodes).collect::<Vec<_>>().join(",")
 }
 
 #[cfg(test)]
 mod tests {
-    use dnc_core::catalog::{Catalog, Change, Founding, NodeAddresses, ShardMap};
+    use dnc_core::catalog::{BootstrapConfig, Catalog, Change, NodeAddresses, ShardMap};
 
-    use super::super::super::fixture::{Stand, change};
+    use super::super::super::fixture::{FakeReports, apply_change};
     use super::*;
 
-    /// Shard 0 on nodes 1, 2, 3, shard 1 on nodes 1, 2, 5; node 4 holds nothing.
-    fn five() -> Catalog {
+    /// Shard 0 is on nodes 1, 2 and 3, and shard 1 is on nodes 1, 2 and 5. Node 4 is empty.
+    fn five_node_catalog() -> Catalog {
         let mut catalog = Catalog::default();
-        let founding = Founding { cluster: 1, log_key: [0; 32], shards: 2, replication: 3, initial_nodes: 3 };
-        change(&mut catalog, Change::Found(founding));
+        let config = BootstrapConfig { cluster: 1, log_key: [0; 32], shards: 2, replication: 3, initial_nodes: 3 };
+        apply_change(&mut catalog, Change::Bootstrap(config));
         for node in 1..=5u128 {
             let addresses = NodeAddresses { service: format!("n{node}:1"), raft: format!("n{node}:2") };
-            change(
+            apply_change(
                 &mut catalog,
-                Change::RegisterNode { incarnation: node, addresses, zone: String::new(), runs: Default::default() },
+                Change::RegisterNode { incarnation: node, addresses, zone: String::new(), release: Default::default() },
             );
         }
-        change(&mut catalog, Change::PlaceShards(ShardMap { replicas: vec![vec![1, 2, 3], vec![1, 2, 5]] }));
+        apply_change(&mut catalog, Change::PlaceShards(ShardMap { replicas: vec![vec![1, 2, 3], vec![1, 2, 5]] }));
         catalog
     }
 
-    fn told(stand: impl FnOnce(Stand) -> Stand) -> (Assessment, v1::RecoveryPreview) {
-        let catalog = five();
-        let stand = stand(Stand::of(&catalog).away(1).away(2));
-        let picture = ClusterSnapshot::new(&catalog, &stand.nodes);
-        let found = Assessment::of(&picture);
-        let told = found.told(&picture);
-        (found, told)
+    fn assess_with(reports: impl FnOnce(FakeReports) -> FakeReports) -> (Assessment, v1::RecoveryPreview) {
+        let catalog = five_node_catalog();
+        let reports = reports(FakeReports::healthy(&catalog).with_down(1).with_down(2));
+        let snapshot = ClusterSnapshot::new(&catalog, &reports.nodes);
+        let assessment = Assessment::new(&snapshot);
+        let preview = assessment.preview(&snapshot);
+        (assessment, preview)
     }
 
     #[test]
-    fn what_is_given_up_is_named_by_runs_of_shards_and_by_nodes() {
-        let of = |shards: &[u32], nodes: &[NodeId]| {
-            names(&shards.iter().copied().map(ShardId).collect(), &nodes.iter().copied().collect())
+    fn confirmation_lists_shard_ranges_and_nodes() {
+        let text = |shards: &[u32], nodes: &[NodeId]| {
+            confirmation_text(&shards.iter().copied().map(ShardId).collect(), &nodes.iter().copied().collect())
         };
-        assert_eq!(of(&[3, 7], &[2]), "shard-3,shard-7,node-2");
-        assert_eq!(of(&[0, 1, 2, 5], &[9, 4]), "shard-0..2,shard-5,node-4,node-9");
-        assert_eq!(of(&[], &[]), "");
+        assert_eq!(text(&[3, 7], &[2]), "shard-3,shard-7,node-2");
+        assert_eq!(text(&[0, 1, 2, 5], &[9, 4]), "shard-0..2,shard-5,node-4,node-9");
+        assert_eq!(text(&[], &[]), "");
     }
 
     #[test]
-    fn nothing_is_given_up_while_a_shard_of_the_same_nodes_is_not_decided() {
-        let (found, told) = told(|stand| stand.without(5, 1));
-        assert_eq!(found.shards(), [ShardId(0)].into());
-        assert!(found.open().is_some_and(|why| why.contains("shard-1")));
-        assert_eq!((told.confirm.as_str(), told.refused[0].shard), ("", 1));
-        assert!(told.warnings.iter().any(|said| said.contains("not yet known")));
+    fn undecided_shard_on_lost_nodes_blocks_recovery() {
+        let (assessment, preview) = assess_with(|reports| reports.without_replica(5, 1));
+        assert_eq!(assessment.shards(), [ShardId(0)].into());
+        assert!(assessment.blocker().is_some_and(|message| message.contains("shard-1")));
+        assert_eq!((preview.confirm.as_str(), preview.refused[0].shard), ("", 1));
+        assert!(preview.warnings.iter().any(|warning| warning.contains("not yet known")));
     }
 
     #[test]
-    fn a_shard_of_which_nothing_is_left_is_said_to_be_given_up_with_the_nodes() {
-        let (found, told) = told(|stand| stand.away(5));
-        assert!(found.open().is_none());
-        assert_eq!(found.lost, [1, 2].into(), "node 5 may come back with what it has");
-        assert_eq!(told.confirm, "shard-0,node-1,node-2");
+    fn preview_warns_of_shard_without_survivor() {
+        let (assessment, preview) = assess_with(|reports| reports.with_down(5));
+        assert!(assessment.blocker().is_none());
+        assert_eq!(assessment.lost_nodes, [1, 2].into(), "node 5 should not be abandoned: it may return with its data");
+        assert_eq!(preview.confirm, "shard-0,node-1,node-2");
         assert!(
-            told.warnings.iter().any(|said| said.starts_with("shard-1 cannot be recovered")),
+            preview.warnings.iter().any(|warning| warning.starts_with("shard-1 cannot be recovered")),
             "{:?}",
-            told.warnings
+            preview.warnings
         );
-        assert_eq!(told.gone[0].other_replicas, 0, "it is made anew nowhere");
+        assert_eq!(preview.gone[0].other_replicas, 0, "the unrecoverable shard's replica is not rebuilt");
     }
 
     #[test]
-    fn both_go_on_from_what_is_left_of_each() {
-        let (found, told) = told(|stand| stand);
-        assert_eq!(found.from.iter().map(|from| from.node).collect::<Vec<_>>(), [3, 5]);
-        assert_eq!((told.confirm.as_str(), told.refused.len()), ("shard-0..1,node-1,node-2", 0));
+    fn each_shard_recovers_from_its_own_survivor() {
+        let (assessment, preview) = assess_with(|reports| reports);
+        assert_eq!(assessment.survivors.iter().map(|survivor| survivor.node).collect::<Vec<_>>(), [3, 5]);
+        assert_eq!((preview.confirm.as_str(), preview.refused.len()), ("shard-0..1,node-1,node-2", 0));
     }
 }

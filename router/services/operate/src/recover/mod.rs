@@ -1,124 +1,126 @@
-//! Shards that lost their majority for good: what is left of them, what is lost if they go on from that, and having them
-//! do so. What decides is pure (`dnc_core::moving::recover`); what it breaks is said before ([`assess`]), and asked for by
-//! name.
+//! Unsafe recovery of shards that have permanently lost their quorum: each restarts from one surviving replica.
+//!
+//! The decision logic is pure and lives in `dnc_core::moving::recover`. [`assess`] previews the data loss, and the
+//! operator must confirm it by listing the affected shards and nodes.
 
 mod assess;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use dnc_clock::{now_ms, time};
-use dnc_cluster::decide;
+use dnc_clock::{format_rfc3339, now_ms};
+use dnc_cluster::commit;
 use dnc_core::catalog::{Change, Recovery, Survivor, recoveries};
-use dnc_core::failure::Invalid;
+use dnc_core::failure::InvalidField;
 use dnc_core::ids::{NodeId, ShardId};
 use dnc_proto::v1;
 use tokio::time::sleep;
 use tracing::warn;
 
-use self::assess::{Assessment, names};
-use super::act::request;
-use super::{Error, NodeReports, Operators};
+use self::assess::{Assessment, confirmation_text};
+use super::actions::request_id_or_new;
+use super::{ClusterAdmin, Error, NodeReports};
 
-/// Nodes are given up only if they were silent this often, with this pause.
-const LOOKS: usize = 2;
-const PAUSE: Duration = Duration::from_secs(1);
-/// Longest reason, characters: of four bytes each at most, it fits into the catalog.
-const MAX_REASON: usize = recoveries::MAX_REASON / 4;
+/// Nodes are abandoned only after they miss this many polls, [`POLL_INTERVAL`] apart.
+const REQUIRED_POLLS: usize = 2;
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// A character takes at most 4 bytes, so a reason of this length always fits in the catalog.
+const MAX_REASON_CHARS: usize = recoveries::MAX_RECOVERY_REASON_BYTES / 4;
 
-/// What somebody has said to give up.
-struct Confirmed {
+/// The shards that the operator agreed to recover, and the nodes that they agreed to abandon.
+struct Confirmation {
     shards: BTreeSet<ShardId>,
-    gone: BTreeSet<NodeId>,
+    lost_nodes: BTreeSet<NodeId>,
 }
 
-// === impl Operators ===
+// === impl ClusterAdmin ===
 
-impl Operators {
-    /// Which shards have lost their majority, what is left of each, and what is lost if they go on from that.
+impl ClusterAdmin {
+    /// Lists the shards without a quorum, their surviving replicas, and the data that a recovery would lose.
     pub async fn preview_recovery(&self) -> Result<v1::RecoveryPreview, Error> {
-        let asked = self.ready().await?;
-        let picture = asked.picture();
-        Ok(Assessment::of(&picture).told(&picture))
+        let reports = self.poll_ready_cluster().await?;
+        let snapshot = reports.snapshot();
+        Ok(Assessment::new(&snapshot).preview(&snapshot))
     }
 
-    /// Has shards go on from one replica each, if exactly these have lost their majority, and exactly these nodes are gone.
-    pub async fn recover(&self, asked: v1::RecoverShardsRequest) -> Result<v1::Recovery, Error> {
-        let id = request(&asked.request_id)?;
-        let why = asked.why.trim().to_owned();
-        if why.is_empty() || why.chars().count() > MAX_REASON {
-            return Err(Invalid::new(
+    /// Restarts each shard from one surviving replica. The request must list exactly the recoverable shards and the
+    /// lost nodes.
+    pub async fn recover(&self, params: v1::RecoverShardsRequest) -> Result<v1::Recovery, Error> {
+        let id = request_id_or_new(&params.request_id)?;
+        let reason = params.why.trim().to_owned();
+        if reason.is_empty() || reason.chars().count() > MAX_REASON_CHARS {
+            return Err(InvalidField::new(
                 "why",
-                format!("must be a reason of 1 to {MAX_REASON} characters; it is stored permanently"),
+                format!("must be a reason of 1 to {MAX_REASON_CHARS} characters; it is stored permanently"),
             )
             .into());
         }
-        let confirmed = Confirmed {
-            shards: asked.shards.iter().copied().map(ShardId).collect(),
-            gone: asked.gone.iter().copied().collect(),
+        let confirmed = Confirmation {
+            shards: params.shards.iter().copied().map(ShardId).collect(),
+            lost_nodes: params.gone.iter().copied().collect(),
         };
-        let of = |known: &dnc_meta_client::CatalogSnapshot| {
-            known.catalog.recoveries.past.iter().find(|past| past.id == id).map(told)
+        let find_recovery = |snapshot: &dnc_meta_client::CatalogSnapshot| {
+            snapshot.catalog.recoveries.past.iter().find(|past| past.id == id).map(to_proto)
         };
-        if let Some(done) = of(&self.cluster.known()) {
-            return Ok(done);
+        if let Some(recovery) = find_recovery(&self.cluster.snapshot()) {
+            return Ok(recovery);
         }
-        let mut found = self.ready().await?.confirm(&confirmed)?;
-        for _ in 1..LOOKS {
-            sleep(PAUSE).await;
-            found = self.ready().await?.confirm(&confirmed)?;
+        let mut assessment = self.poll_ready_cluster().await?.assess_confirmed(&confirmed)?;
+        for _ in 1..REQUIRED_POLLS {
+            sleep(POLL_INTERVAL).await;
+            assessment = self.poll_ready_cluster().await?.assess_confirmed(&confirmed)?;
         }
-        let Assessment { from, lost, .. } = found;
-        warn!(recovery = %id, shards = from.len(), ?lost, "recovering shards without a quorum");
-        let change = Change::Recover { id, why, lost, shards: from, now_ms: now_ms() };
-        let (_, known) = decide::propose(&self.cluster, &change, decide::deadline()).await?;
-        of(&known).ok_or(Error::Change(decide::ChangeError::Unexpected))
+        let Assessment { survivors, lost_nodes: lost, .. } = assessment;
+        warn!(recovery = %id, shards = survivors.len(), ?lost, "recovering shards without a quorum");
+        let change = Change::Recover { id, reason, lost, shards: survivors, now_ms: now_ms() };
+        let (_, snapshot) = commit::propose(&self.cluster, &change, commit::deadline()).await?;
+        find_recovery(&snapshot).ok_or(Error::Change(commit::ChangeError::Unexpected))
     }
 }
 
 // === impl NodeReports ===
 
 impl NodeReports {
-    /// What is to be recovered, if it is what was confirmed: no more, no less, and nothing of it is still open.
-    fn confirm(&self, confirmed: &Confirmed) -> Result<Assessment, Error> {
-        let found = Assessment::of(&self.picture());
-        if found.from.is_empty() {
-            let first = found.refused.first();
+    /// Returns the current assessment if it matches `confirmed` exactly and no undecided shard blocks the recovery.
+    fn assess_confirmed(&self, confirmed: &Confirmation) -> Result<Assessment, Error> {
+        let assessment = Assessment::new(&self.snapshot());
+        if assessment.survivors.is_empty() {
+            let first = assessment.unrecoverable.first();
             let first = first.map(|shard| format!("shard {}: {}; {}", shard.shard, shard.why, shard.advice));
-            let whole = "every shard has a quorum, so there is nothing to recover; to replace a node that lost its \
+            let nothing_to_recover = "every shard has a quorum, so there is nothing to recover; to replace a node that lost its \
                 data, use dnc cluster replace";
-            return Err(Error::Unfit(first.unwrap_or_else(|| whole.to_owned())));
+            return Err(Error::Precondition(first.unwrap_or_else(|| nothing_to_recover.to_owned())));
         }
-        if let Some(open) = found.open() {
-            return Err(Error::Unfit(open));
+        if let Some(blocker) = assessment.blocker() {
+            return Err(Error::Precondition(blocker));
         }
-        let shards = found.shards();
-        let inexact = match () {
+        let shards = assessment.shards();
+        let mismatched_field = match () {
             () if confirmed.shards != shards => "shards",
-            () if confirmed.gone != found.lost => "gone",
-            () => return Ok(found),
+            () if confirmed.lost_nodes != assessment.lost_nodes => "gone",
+            () => return Ok(assessment),
         };
-        let why = format!(
+        let message = format!(
             "must name exactly the shards to recover and the nodes to abandon, which are {}; preview the data \
              loss first: dnc cluster recover",
-            names(&shards, &found.lost)
+            confirmation_text(&shards, &assessment.lost_nodes)
         );
-        Err(Invalid::new(inexact, why).into())
+        Err(InvalidField::new(mismatched_field, message).into())
     }
 }
 
-/// A recovery that was done.
-pub fn told(recovery: &Recovery) -> v1::Recovery {
-    let shard = |from: &Survivor| v1::RecoveredShard {
-        shard: from.shard.0,
-        survivor: from.node,
-        term: from.last.term,
-        index: from.last.index,
+/// Converts a completed recovery to its API form.
+pub fn to_proto(recovery: &Recovery) -> v1::Recovery {
+    let shard = |survivor: &Survivor| v1::RecoveredShard {
+        shard: survivor.shard.0,
+        survivor: survivor.node,
+        term: survivor.last.term,
+        index: survivor.last.index,
     };
     v1::Recovery {
         recovery_id: recovery.id.to_string(),
-        why: recovery.why.clone(),
-        at: time(recovery.at_ms),
+        why: recovery.reason.clone(),
+        at: format_rfc3339(recovery.at_ms),
         gone: recovery.lost.keys().copied().collect(),
         shards: recovery.shards.iter().map(shard).collect(),
         revision: recovery.revision,
@@ -127,22 +129,22 @@ pub fn told(recovery: &Recovery) -> v1::Recovery {
 
 #[cfg(test)]
 mod tests {
-    use dnc_cluster::testing::{Fake, SHARDS};
-    use dnc_core::catalog::Duty;
-    use dnc_core::failure::{Failure, Kind};
+    use dnc_cluster::testing::{FakeCluster, SHARDS};
+    use dnc_core::catalog::NodeMode;
+    use dnc_core::failure::{Failure, FailureKind};
 
-    use super::super::fixture::Stand;
+    use super::super::fixture::FakeReports;
     use super::*;
 
-    /// All shards on nodes 1, 2, 3; these do not answer.
-    fn without(silent: &[NodeId]) -> (Fake, Operators) {
-        let fake = Fake::founded();
-        let stand = Stand::of(&fake.known().catalog);
-        fake.stand(silent.iter().fold(stand, |stand, node| stand.away(*node)).nodes);
-        (fake.clone(), Operators::new(fake.into()))
+    /// Creates a cluster with all shards on nodes 1, 2 and 3, in which the nodes in `down` do not respond.
+    fn cluster_with_down(down: &[NodeId]) -> (FakeCluster, ClusterAdmin) {
+        let fake = FakeCluster::bootstrapped();
+        let reports = FakeReports::healthy(&fake.snapshot().catalog);
+        fake.set_replicas(down.iter().fold(reports, |reports, node| reports.with_down(*node)).nodes);
+        (fake.clone(), ClusterAdmin::new(fake.into()))
     }
 
-    fn confirmed(shards: impl IntoIterator<Item = u32>) -> v1::RecoverShardsRequest {
+    fn recover_request(shards: impl IntoIterator<Item = u32>) -> v1::RecoverShardsRequest {
         v1::RecoverShardsRequest {
             shards: shards.into_iter().collect(),
             why: "two machines burnt".into(),
@@ -152,55 +154,62 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_preview_says_what_is_left_what_is_gone_and_what_is_lost_and_changes_nothing() {
-        let (fake, operators) = without(&[2, 3]);
-        let before = fake.known().catalog.clone();
-        let told = operators.preview_recovery().await.expect("known");
-        assert_eq!((told.shards.len(), told.confirm.as_str()), (SHARDS as usize, "shard-0..15,node-2,node-3"));
-        let states: Vec<&str> = told.shards[0].replicas.iter().map(|replica| replica.state.as_str()).collect();
-        assert_eq!((told.shards[0].survivor, states), (1, vec!["survivor", "gone", "gone"]));
-        assert_eq!((told.shards[0].replicas[0].term, told.shards[0].replicas[0].index), (1, 100));
-        assert_eq!(told.gone.iter().map(|node| node.node).collect::<Vec<_>>(), [2, 3]);
-        assert!(told.warnings.iter().any(|said| said.contains("re-import opt-outs")));
-        assert_eq!(fake.known().catalog, before);
+    async fn preview_reports_survivors_and_data_loss_without_changes() {
+        let (fake, admin) = cluster_with_down(&[2, 3]);
+        let before = fake.snapshot().catalog.clone();
+        let preview = admin.preview_recovery().await.expect("a preview");
+        assert_eq!((preview.shards.len(), preview.confirm.as_str()), (SHARDS as usize, "shard-0..15,node-2,node-3"));
+        let states: Vec<&str> = preview.shards[0].replicas.iter().map(|replica| replica.state.as_str()).collect();
+        assert_eq!((preview.shards[0].survivor, states), (1, vec!["survivor", "gone", "gone"]));
+        assert_eq!((preview.shards[0].replicas[0].term, preview.shards[0].replicas[0].index), (1, 100));
+        assert_eq!(preview.gone.iter().map(|node| node.node).collect::<Vec<_>>(), [2, 3]);
+        assert!(preview.warnings.iter().any(|warning| warning.contains("re-import opt-outs")));
+        assert_eq!(fake.snapshot().catalog, before);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_was_confirmed_by_name_goes_on_once_and_stays_in_the_history() {
-        let (fake, operators) = without(&[2, 3]);
-        let done = operators.recover(confirmed(0..SHARDS)).await.expect("confirmed");
-        assert_eq!((done.gone.as_slice(), done.shards.len()), (&[2, 3][..], SHARDS as usize));
-        let catalog = fake.known().catalog.clone();
-        assert_eq!((catalog.shard_map.replicas(ShardId(4)), catalog.duty(2)), (&[1][..], Duty::Lost));
-        assert_eq!(operators.recover(confirmed(0..SHARDS)).await.expect("repeated"), done);
-        assert_eq!(operators.history().await.recoveries, [done]);
-        // The survivor has not followed yet: nothing more is to be given up for that.
-        assert!(operators.preview_recovery().await.expect("known").shards.is_empty());
+    async fn confirmed_recovery_is_idempotent_and_recorded_in_history() {
+        let (fake, admin) = cluster_with_down(&[2, 3]);
+        let recovery = admin.recover(recover_request(0..SHARDS)).await.expect("the recovery should succeed");
+        assert_eq!((recovery.gone.as_slice(), recovery.shards.len()), (&[2, 3][..], SHARDS as usize));
+        let catalog = fake.snapshot().catalog.clone();
+        assert_eq!((catalog.shard_map.replicas(ShardId(4)), catalog.node_mode(2)), (&[1][..], NodeMode::Lost));
+        assert_eq!(admin.recover(recover_request(0..SHARDS)).await.expect("the retry should succeed"), recovery);
+        assert_eq!(admin.history().await.recoveries, [recovery]);
+        // The survivor has not switched to the new generation yet. That must not cause another recovery.
+        assert!(admin.preview_recovery().await.expect("a preview").shards.is_empty());
     }
 
     #[tokio::test(start_paused = true)]
-    async fn nothing_is_recovered_that_was_not_named_or_has_a_majority() {
-        let (fake, operators) = without(&[2, 3]);
-        let before = fake.known().catalog.clone();
+    async fn recovery_requires_exact_confirmation_and_lost_quorum() {
+        let (fake, admin) = cluster_with_down(&[2, 3]);
+        let before = fake.snapshot().catalog.clone();
         for shards in [0..0, 0..3, 0..SHARDS + 1] {
-            let why = operators.recover(confirmed(shards)).await.expect_err("not what is lost");
-            assert!(why.kind() == Kind::Invalid && why.to_string().contains("shard-0..15,node-2,node-3"), "{why}");
+            let error = admin.recover(recover_request(shards)).await.expect_err("the shards do not match");
+            assert!(
+                error.kind() == FailureKind::Invalid && error.to_string().contains("shard-0..15,node-2,node-3"),
+                "{error}"
+            );
         }
-        for gone in [vec![], vec![2], vec![1, 2, 3]] {
-            let why = operators.recover(v1::RecoverShardsRequest { gone, ..confirmed(0..SHARDS) }).await;
-            let why = why.expect_err("not the nodes that are lost");
-            assert_eq!(why.invalid().map(|why| why.field), Some("gone"), "{why}");
+        for lost_nodes in [vec![], vec![2], vec![1, 2, 3]] {
+            let error =
+                admin.recover(v1::RecoverShardsRequest { gone: lost_nodes, ..recover_request(0..SHARDS) }).await;
+            let error = error.expect_err("the lost nodes do not match");
+            assert_eq!(error.invalid_field().map(|error| error.field), Some("gone"), "{error}");
         }
-        let silent = v1::RecoverShardsRequest { why: " ".into(), ..confirmed(0..SHARDS) };
-        assert_eq!(operators.recover(silent).await.expect_err("no reason").kind(), Kind::Invalid);
-        assert_eq!(fake.known().catalog, before);
-        let (_, operators) = without(&[3]);
-        let why = operators.recover(confirmed([0])).await.expect_err("a majority is there");
-        assert!(why.kind() == Kind::Precondition && why.to_string().contains("dnc cluster replace"), "{why}");
-        let (_, operators) = without(&[1, 2, 3]);
-        let why = operators.recover(confirmed([0])).await.expect_err("nothing is left");
-        assert!(why.to_string().contains("dnc backup restore"), "{why}");
-        let told = operators.preview_recovery().await.expect("known");
-        assert!(told.shards.is_empty() && told.warnings.is_empty() && told.refused.len() == SHARDS as usize);
+        let blank_reason = v1::RecoverShardsRequest { why: " ".into(), ..recover_request(0..SHARDS) };
+        assert_eq!(admin.recover(blank_reason).await.expect_err("no reason").kind(), FailureKind::Invalid);
+        assert_eq!(fake.snapshot().catalog, before);
+        let (_, admin) = cluster_with_down(&[3]);
+        let error = admin.recover(recover_request([0])).await.expect_err("the shard has a quorum");
+        assert!(
+            error.kind() == FailureKind::Precondition && error.to_string().contains("dnc cluster replace"),
+            "{error}"
+        );
+        let (_, admin) = cluster_with_down(&[1, 2, 3]);
+        let error = admin.recover(recover_request([0])).await.expect_err("no replica survives");
+        assert!(error.to_string().contains("dnc backup restore"), "{error}");
+        let preview = admin.preview_recovery().await.expect("a preview");
+        assert!(preview.shards.is_empty() && preview.warnings.is_empty() && preview.refused.len() == SHARDS as usize);
     }
 }

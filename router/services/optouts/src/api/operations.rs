@@ -1,4 +1,5 @@
-//! Opt-outs and exemptions. Bulk writes have a different response in each API: see `grpc/batches.rs` and `rest/batches.rs`.
+//! RPC handlers for opt-outs and exemptions. Bulk writes have a different response in each API: see `grpc/batches.rs`
+//! and `rest/batches.rs`.
 
 use dnc_api::{Call, Result};
 use dnc_core::ids::TenantId;
@@ -71,8 +72,9 @@ impl OptOutsApi {
         let revoked = self.exemptions.revoke(tenant, call.attributed(request)).await?;
         let mut notes = Vec::new();
         if revoked.revoked == 0 && call.principal()?.tenant.is_none() {
-            let own = dnc_api::messages::tenant_name(&call.cluster.known().catalog, tenant);
-            let others = self.exemptions.exempt_tenants(revoked.number).await.into_iter().filter(|name| *name != own);
+            let own_name = dnc_api::messages::tenant_name(&call.cluster.snapshot().catalog, tenant);
+            let others =
+                self.exemptions.exempt_tenants(revoked.number).await.into_iter().filter(|name| *name != own_name);
             notes.extend(others.map(|name| {
                 reason!("exempt_for_other_tenant", tenant = name)
                     .message(format!("tenant {name} has an exemption for this number; to revoke it, name that tenant"))

@@ -1,8 +1,8 @@
-//! Rules.
+//! RPC handlers for rules, the patterns that block every matching number.
 
 use std::sync::Arc;
 
-use dnc_api::messages::{at, tenant_name};
+use dnc_api::messages::{millis_to_proto, tenant_name};
 use dnc_api::{Call, Result};
 use dnc_core::catalog::Catalog;
 use dnc_core::ids::TenantId;
@@ -18,13 +18,13 @@ impl OptOutsApi {
         tenant: TenantId,
         request: v1::AddRuleRequest,
     ) -> Result<v1::Rule> {
-        let (known, rule) = self.rules.add(tenant, call.attributed(request)).await?;
-        Ok(self::rule_with_examples(&known.catalog, &rule))
+        let (snapshot, rule) = self.rules.add(tenant, call.attributed(request)).await?;
+        Ok(self::rule_with_examples(&snapshot.catalog, &rule))
     }
 
     pub(crate) async fn get_rule(&self, _: &Call, tenant: TenantId, request: v1::GetRuleRequest) -> Result<v1::Rule> {
-        let (known, rule) = self.rules.get(tenant, &request.id).await?;
-        Ok(self::rule_with_examples(&known.catalog, &rule))
+        let (snapshot, rule) = self.rules.get(tenant, &request.id).await?;
+        Ok(self::rule_with_examples(&snapshot.catalog, &rule))
     }
 
     pub(crate) async fn list_rules(
@@ -33,8 +33,8 @@ impl OptOutsApi {
         tenant: TenantId,
         request: v1::ListRulesRequest,
     ) -> Result<v1::ListRulesResponse> {
-        let (known, rules) = self.rules.list(tenant, &request.r#type)?;
-        Ok(self::rules(&known.catalog, &rules))
+        let (snapshot, rules) = self.rules.list(tenant, &request.r#type)?;
+        Ok(self::rules_to_proto(&snapshot.catalog, &rules))
     }
 
     pub(crate) async fn remove_rule(
@@ -47,20 +47,18 @@ impl OptOutsApi {
             call.ticket.check_cluster_wide()?;
         }
         let rule = self.rules.remove(tenant, &request.id).await?;
-        Ok(v1::RemoveRuleResponse { rule: Some(self::rule(&call.cluster.known().catalog, &rule)) })
+        Ok(v1::RemoveRuleResponse { rule: Some(self::rule_to_proto(&call.cluster.snapshot().catalog, &rule)) })
     }
 }
 
-/// Rules of a catalog.
-fn rules(catalog: &Catalog, rules: &[Arc<Rule>]) -> v1::ListRulesResponse {
+fn rules_to_proto(catalog: &Catalog, rules: &[Arc<Rule>]) -> v1::ListRulesResponse {
     v1::ListRulesResponse {
-        rules: rules.iter().map(|found| rule(catalog, found)).collect(),
+        rules: rules.iter().map(|rule| rule_to_proto(catalog, rule)).collect(),
         revision: catalog.revision,
     }
 }
 
-/// A rule.
-fn rule(catalog: &Catalog, rule: &Rule) -> v1::Rule {
+fn rule_to_proto(catalog: &Catalog, rule: &Rule) -> v1::Rule {
     v1::Rule {
         id: rule.id.to_string(),
         r#type: rule.pattern.kind().into(),
@@ -68,13 +66,13 @@ fn rule(catalog: &Catalog, rule: &Rule) -> v1::Rule {
         tenant: rule.tenant.map_or_else(String::new, |tenant| tenant_name(catalog, tenant)),
         description: rule.description.clone(),
         author: rule.author.clone(),
-        created_at: at(rule.created_ms),
+        created_at: millis_to_proto(rule.created_ms),
         examples: Vec::new(),
     }
 }
 
-/// A rule with numbers that it lists, which take a while to find.
-fn rule_with_examples(catalog: &Catalog, one: &Rule) -> v1::Rule {
-    let examples = one.pattern.examples().unwrap_or_default();
-    v1::Rule { examples: examples.iter().map(ToString::to_string).collect(), ..rule(catalog, one) }
+/// Converts a rule and adds examples of matching numbers, which are slow to compute.
+fn rule_with_examples(catalog: &Catalog, rule: &Rule) -> v1::Rule {
+    let examples = rule.pattern.examples().unwrap_or_default();
+    v1::Rule { examples: examples.iter().map(ToString::to_string).collect(), ..rule_to_proto(catalog, rule) }
 }

@@ -1,10 +1,11 @@
-//! Exemptions: why a tenant may call a number although a federal or state registry lists it.
+//! Exemptions: a business relationship or consent that lets a tenant call a number on a federal or state list. The API
+//! calls an exemption's basis its `ground`.
 //!
-//! A grant may be late: until it is known everywhere the number is still listed, which is the safe
-//! side. A revocation may not: once it is answered, it is on a majority of the number's shard, and
-//! no later check is lifted by what it ended. Both belong to one tenant.
+//! A grant may take effect late: until it has propagated, the number stays listed, which is safe. A revocation must not
+//! be late: once acknowledged, it is on a quorum of the number's shard, and no later check uses the revoked exemptions.
+//! Grants and revocations apply to one tenant.
 //!
-//! Below is one number at a time; `bulk` is many in one request, `search` finds them.
+//! This file handles one number per request. See `bulk` for bulk requests and `search` for queries.
 
 mod bulk;
 mod search;
@@ -12,75 +13,77 @@ mod search;
 use std::time::Duration;
 
 use dnc_clock as clock;
-use dnc_cluster::{QueryError, SharedCluster, WriteError, can_answer};
+use dnc_cluster::{QueryError, SharedCluster, WriteError, can_serve};
 use dnc_core::catalog::Catalog;
-use dnc_core::command::{ShardCommand, ShardRefusal, ShardReply};
-use dnc_core::exemption::{Exemption, Ground, UnknownGround};
-use dnc_core::failure::{Failure, Invalid, Kind, MAX_ID_BYTES};
-use dnc_core::ids::{BadRequestId, RequestId, ShardId, TenantId};
+use dnc_core::command::{ShardCommand, ShardRejection, ShardReply};
+use dnc_core::exemption::{Basis, Exemption, ParseBasisError};
+use dnc_core::failure::{Failure, FailureKind, InvalidField, MAX_ID_BYTES};
+use dnc_core::ids::{ParseRequestIdError, RequestId, ShardId, TenantId};
 use dnc_core::log_key::LogKey;
 use dnc_core::number::PhoneNumber;
-use dnc_core::query::{ShardAnswer, ShardQuery};
+use dnc_core::query::{QueryResponse, ShardQuery};
 use dnc_core::release::TENANT_ISOLATION;
 use dnc_core::scope_name;
-use dnc_core::suppression::{self, MAX_TEXT};
+use dnc_core::suppression::{self, MAX_TEXT_BYTES};
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_proto::v1;
 pub use dnc_proto::v1::{GrantExemptionRequest as Grant, RevokeExemptionRequest as Revocation};
 use jiff::civil::Date;
 use tokio::time::Instant;
 
-use crate::suppress::{BulkRoom, Suppressions, ends, limits, number, request_id, shown_removal, shown_time};
+use crate::suppress::{
+    BulkLimiter, Suppressions, details, format_time, parse_expiry, parse_number, removal_to_proto, request_id_or_new,
+};
 use crate::telemetry;
 
-/// Most exemptions that one revocation names.
-const MAX_NAMED: usize = 1_000;
+/// The maximum number of exemption IDs in one revocation.
+const MAX_EXEMPTION_IDS: usize = 1_000;
 
 /// Grants, revokes and lists exemptions.
 #[derive(Clone)]
 pub struct Exemptions {
     cluster: SharedCluster,
-    /// Time for one request.
-    limit: Duration,
-    room: BulkRoom,
+    /// The time limit for each request.
+    timeout: Duration,
+    limiter: BulkLimiter,
 }
 
-/// A number whose exemptions are ended.
+/// The result of revoking a number's exemptions.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Revoked {
-    /// How many there were.
+pub struct RevokeResult {
+    /// How many exemptions were revoked.
     pub revoked: u64,
-    /// The number.
+    /// The phone number from the request.
     pub number: PhoneNumber,
 }
 
-/// Why an exemption was not granted, revoked or listed.
+/// An error from granting, revoking or listing exemptions.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A field is wrong.
+    /// A request field is invalid.
     #[error(transparent)]
-    Invalid(#[from] Invalid),
-    /// The shard says no.
+    Invalid(#[from] InvalidField),
+    /// The shard rejected the write.
     #[error(transparent)]
-    Refused(ShardRefusal),
+    Rejected(ShardRejection),
     /// Nothing was written.
-    #[error("{why}; nothing was changed, so it is safe to retry (request_id {request_id})")]
-    NotDone {
-        /// What it failed of.
-        why: String,
-        /// Names the request.
+    #[error("{reason}; nothing was changed, so it is safe to retry (request_id {request_id})")]
+    NotApplied {
+        /// The cause of the failure.
+        reason: String,
+        /// The ID to use for a retry.
         request_id: RequestId,
     },
-    /// It may have been written.
+    /// The write may or may not have been applied.
     #[error(
         "the write was not confirmed in time and may have been applied; it is safe to retry with request_id \
          {request_id}"
     )]
-    Unknown {
-        /// Names the request.
+    OutcomeUnknown {
+        /// The ID that makes a retry idempotent.
         request_id: RequestId,
     },
-    /// The catalog is not here yet.
+    /// This router has not loaded the catalog yet.
     #[error("this router has not loaded the catalog yet; nothing was changed, so it is safe to retry")]
     NotReady,
     /// The change could conflict with the backup's exemptions.
@@ -88,10 +91,10 @@ pub enum Error {
         "exemptions cannot be changed until the cluster is restored from its backup; nothing was changed, so retry later"
     )]
     NotRestored,
-    /// A question that was not answered.
+    /// A shard query failed.
     #[error("{0}; try again")]
-    Unanswered(#[from] QueryError),
-    /// The shard answered what it should not have.
+    Query(#[from] QueryError),
+    /// The shard returned the wrong type of response.
     #[error("the shard returned an unexpected response")]
     Unexpected,
 }
@@ -99,57 +102,58 @@ pub enum Error {
 // === impl Failure for Error ===
 
 impl Failure for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FailureKind {
         match self {
-            Error::Invalid(_) => Kind::Invalid,
-            Error::Refused(ShardRefusal::WrongShard) | Error::Unexpected => Kind::Internal,
-            Error::Refused(_) => Kind::Precondition,
-            Error::NotDone { .. }
-            | Error::Unknown { .. }
+            Error::Invalid(_) => FailureKind::Invalid,
+            Error::Rejected(ShardRejection::WrongShard) | Error::Unexpected => FailureKind::Internal,
+            Error::Rejected(_) => FailureKind::Precondition,
+            Error::NotApplied { .. }
+            | Error::OutcomeUnknown { .. }
             | Error::NotReady
             | Error::NotRestored
-            | Error::Unanswered(_) => Kind::Unavailable,
+            | Error::Query(_) => FailureKind::Unavailable,
         }
     }
 
-    fn invalid(&self) -> Option<&Invalid> {
-        if let Error::Invalid(why) = self { Some(why) } else { None }
+    fn invalid_field(&self) -> Option<&InvalidField> {
+        if let Error::Invalid(error) = self { Some(error) } else { None }
     }
 }
 
-/// What an exemption is said to rest on.
-/// Before a restore, a grant would miss the backup's revocations, and a revocation would miss its grants.
+/// Fails while a restore is pending: a grant would miss the backup's revocations, and a revocation would miss its
+/// grants.
 fn check_restored(catalog: &Catalog) -> Result<(), Error> {
     if catalog.is_kept_empty() || catalog.restoring.is_some() { Err(Error::NotRestored) } else { Ok(()) }
 }
 
-fn ground(text: &str) -> Result<Ground, Invalid> {
-    text.parse().map_err(|why: UnknownGround| Invalid::new("ground", why.to_string()))
+fn parse_basis(text: &str) -> Result<Basis, InvalidField> {
+    text.parse().map_err(|error: ParseBasisError| InvalidField::new("ground", error.to_string()))
 }
 
-/// The number and the ground of a grant that is as it must be: for whoever wants to know before anything is sent.
-pub fn check_exemption(grant: Grant) -> Result<(PhoneNumber, Ground), Invalid> {
-    let (number, exemption) = read(grant, RequestId(0), TenantId(0))?;
-    Ok((number, exemption.ground))
+/// Validates a grant without sending it, and returns its number and basis.
+pub fn check_exemption(grant: Grant) -> Result<(PhoneNumber, Basis), InvalidField> {
+    let (number, exemption) = parse_grant(grant, RequestId(0), TenantId(0))?;
+    Ok((number, exemption.basis))
 }
 
-/// What a grant says, as an exemption of this tenant.
-fn read(mut grant: Grant, id: RequestId, tenant: TenantId) -> Result<(PhoneNumber, Exemption), Invalid> {
-    let number = number(&grant.phone_number)?;
-    let ground = ground(&grant.ground)?;
-    let since: Date = grant.since.parse().map_err(|_| Invalid::new("since", "must be a date in YYYY-MM-DD format"))?;
+/// Validates a grant and converts it to an exemption of `tenant`.
+fn parse_grant(mut grant: Grant, id: RequestId, tenant: TenantId) -> Result<(PhoneNumber, Exemption), InvalidField> {
+    let number = parse_number(&grant.phone_number)?;
+    let basis = parse_basis(&grant.ground)?;
+    let since: Date =
+        grant.since.parse().map_err(|_| InvalidField::new("since", "must be a date in YYYY-MM-DD format"))?;
     if since > latest_today() {
-        return Err(Invalid::new("since", "must not be in the future").with_code("date_in_future"));
+        return Err(InvalidField::new("since", "must not be in the future").with_code("date_in_future"));
     }
-    if ground.is_placeholder(since) {
-        let why =
+    if basis.is_placeholder(since) {
+        let message =
             format!("{since} is a placeholder date, or a consent date before the TCPA of 1991; use the actual date");
-        return Err(Invalid::new("since", why));
+        return Err(InvalidField::new("since", message));
     }
-    Invalid::require("granted_by", &grant.granted_by, MAX_ID_BYTES)?;
+    InvalidField::require("granted_by", &grant.granted_by, MAX_ID_BYTES)?;
     grant.brand = grant.brand.trim().into();
     if !grant.brand.is_empty() && scope_name::key(&grant.brand).is_none() {
-        return Err(Invalid::new("brand", "is a placeholder: name the brand, or leave it empty for all brands")
+        return Err(InvalidField::new("brand", "is a placeholder: name the brand, or leave it empty for all brands")
             .with_code("placeholder_name"));
     }
     grant.proof_sha256.make_ascii_lowercase();
@@ -157,37 +161,42 @@ fn read(mut grant: Grant, id: RequestId, tenant: TenantId) -> Result<(PhoneNumbe
     let exemption = Exemption {
         id,
         tenant,
-        ground,
+        basis,
         since,
-        expires_ms: ends(&grant.expires_at, None, now_ms)?,
+        expires_ms: parse_expiry(&grant.expires_at, None, now_ms)?,
         granted_ms: now_ms,
-        details: limits::exemption(&grant.take_details())?,
+        details: details::encode_exemption(&grant.take_details())?,
     };
     Ok((number, exemption))
 }
 
-/// An exemption as callers see it.
-pub fn shown(number: PhoneNumber, exemption: Exemption, removal: Option<suppression::Removal>) -> v1::Exemption {
-    let typed = v1::Exemption {
+/// Converts an exemption to its API form.
+pub fn exemption_to_proto(
+    number: PhoneNumber,
+    exemption: Exemption,
+    removal: Option<suppression::Removal>,
+) -> v1::Exemption {
+    let message = v1::Exemption {
         exemption_id: exemption.id.to_string(),
         phone_number: number.to_string(),
-        ground: exemption.ground.as_str().into(),
+        ground: exemption.basis.as_str().into(),
         since: exemption.since.to_string(),
-        expires_at: exemption.expires_ms.map_or_else(String::new, shown_time),
-        granted_at: shown_time(exemption.granted_ms),
-        removal: removal.map(shown_removal),
+        expires_at: exemption.expires_ms.map_or_else(String::new, format_time),
+        granted_at: format_time(exemption.granted_ms),
+        removal: removal.map(removal_to_proto),
         ..v1::Exemption::default()
     };
-    typed.with_details(limits::read(&exemption.details))
+    message.with_details(details::decode(&exemption.details))
 }
 
-/// The day that it is where it is latest: a caller's today is never in the future.
+/// Returns today's date in the time zone that is furthest ahead, so that no client's current date counts as in the
+/// future.
 fn latest_today() -> Date {
     suppression::latest_day(clock::now_ms())
 }
 
-impl From<Revoked> for v1::RevokeExemptionResponse {
-    fn from(revoked: Revoked) -> Self {
+impl From<RevokeResult> for v1::RevokeExemptionResponse {
+    fn from(revoked: RevokeResult) -> Self {
         Self { revoked: revoked.revoked, phone_number: revoked.number.to_string(), ..Self::default() }
     }
 }
@@ -195,114 +204,116 @@ impl From<Revoked> for v1::RevokeExemptionResponse {
 // === impl Exemptions ===
 
 impl Exemptions {
-    /// Writes to this cluster; each request has this long.
-    pub fn new(cluster: SharedCluster, limit: Duration) -> Self {
-        Self { cluster, limit, room: BulkRoom::default() }
+    /// Creates the service. `timeout` limits each request.
+    pub fn new(cluster: SharedCluster, timeout: Duration) -> Self {
+        Self { cluster, timeout, limiter: BulkLimiter::default() }
     }
 
-    /// Shares the room for bulks with these opt-outs: both wait for the same shards.
-    pub fn beside(self, suppressions: &Suppressions) -> Self {
-        Self { room: suppressions.room().clone(), ..self }
+    /// Shares the bulk limiter of `suppressions`, because both services write to the same shards.
+    pub fn sharing_limiter_with(self, suppressions: &Suppressions) -> Self {
+        Self { limiter: suppressions.limiter().clone(), ..self }
     }
 
-    /// Exempts a number.
+    /// Grants an exemption for one number.
     pub async fn grant(&self, tenant: TenantId, grant: Grant) -> Result<v1::Exemption, Error> {
-        let outcome = self.try_grant(tenant, grant).await;
-        telemetry::exemptions("grant", outcome.is_ok(), 1);
-        outcome
+        let result = self.try_grant(tenant, grant).await;
+        telemetry::count_exemptions("grant", result.is_ok(), 1);
+        result
     }
 
-    /// Ends exemptions of a number.
-    pub async fn revoke(&self, tenant: TenantId, revocation: Revocation) -> Result<Revoked, Error> {
-        let outcome = self.try_revoke(tenant, revocation).await;
-        telemetry::exemptions("revoke", outcome.is_ok(), 1);
-        outcome
+    /// Revokes exemptions of one number.
+    pub async fn revoke(&self, tenant: TenantId, revocation: Revocation) -> Result<RevokeResult, Error> {
+        let result = self.try_revoke(tenant, revocation).await;
+        telemetry::count_exemptions("revoke", result.is_ok(), 1);
+        result
     }
 
-    /// The names of the tenants that have an exemption for a number. Empty if the shard cannot say.
+    /// Returns the names of the tenants that have an exemption for `number`. Empty if the shard cannot be queried.
     pub async fn exempt_tenants(&self, number: PhoneNumber) -> Vec<String> {
-        let (known, deadline) = (self.cluster.known(), Instant::now() + self.limit);
-        let Some(shard) = self.shard(number).ok().filter(|_| known.catalog.level >= TENANT_ISOLATION) else {
+        let (snapshot, deadline) = (self.cluster.snapshot(), Instant::now() + self.timeout);
+        let Some(shard) = self.shard(number).ok().filter(|_| snapshot.catalog.level >= TENANT_ISOLATION) else {
             return Vec::new();
         };
-        let Ok(ShardAnswer::Tenants(ids)) =
+        let Ok(QueryResponse::Tenants(ids)) =
             self.cluster.query(shard, &ShardQuery::ExemptTenants(number), deadline).await
         else {
             return Vec::new();
         };
-        ids.iter().filter_map(|id| known.catalog.tenants.get(id)).map(|tenant| tenant.name.clone()).collect()
+        ids.iter().filter_map(|id| snapshot.catalog.tenants.get(id)).map(|tenant| tenant.name.clone()).collect()
     }
 
-    /// All exemptions of a number, ended ones included, in the order in which they were granted.
+    /// Returns all exemptions of a number in the order granted, including revoked and expired ones.
     pub async fn list(&self, tenant: TenantId, phone_number: &str) -> Result<(PhoneNumber, Vec<v1::Exemption>), Error> {
-        let deadline = Instant::now() + self.limit;
-        let number = number(phone_number)?;
+        let deadline = Instant::now() + self.timeout;
+        let number = parse_number(phone_number)?;
         let shard = self.shard(number)?;
-        let mut found = self.of_number(tenant, number, shard, deadline).await?;
-        found.sort_by_key(|(exemption, _)| (exemption.granted_ms, exemption.id));
-        let found = found.into_iter().map(|(exemption, removal)| shown(number, exemption, removal));
-        Ok((number, found.collect()))
+        let mut exemptions = self.query_exemptions(tenant, number, shard, deadline).await?;
+        exemptions.sort_by_key(|(exemption, _)| (exemption.granted_ms, exemption.id));
+        let exemptions =
+            exemptions.into_iter().map(|(exemption, removal)| exemption_to_proto(number, exemption, removal));
+        Ok((number, exemptions.collect()))
     }
 
     async fn try_grant(&self, tenant: TenantId, grant: Grant) -> Result<v1::Exemption, Error> {
-        let deadline = Instant::now() + self.limit;
-        let request = request_id(&grant.request_id)?;
+        let deadline = Instant::now() + self.timeout;
+        let write_id = request_id_or_new(&grant.request_id)?;
         self.check_level([&grant]).await?;
-        let (may_be_repeated, force) = (!grant.request_id.is_empty(), grant.force);
-        let (number, exemption) = read(grant, request, tenant)?;
+        let (may_be_retry, force) = (!grant.request_id.is_empty(), grant.force);
+        let (number, exemption) = parse_grant(grant, write_id, tenant)?;
         let shard = self.shard(number)?;
         let command = ShardCommand::Grant { number, exemption: exemption.clone(), force };
-        let ShardReply::Granted { id } = self.write(shard, request, &command, deadline).await? else {
+        let ShardReply::Granted { id } = self.write(shard, write_id, &command, deadline).await? else {
             return Err(Error::Unexpected);
         };
-        self.log(number, request, "exemption granted");
-        if may_be_repeated {
-            // As the first of these requests made it.
-            let found = self.of_number(tenant, number, shard, deadline).await.unwrap_or_default();
-            if let Some((known, removal)) = found.into_iter().find(|(known, _)| known.id == id) {
-                return Ok(shown(number, known, removal));
+        self.log(number, write_id, "exemption granted");
+        if may_be_retry {
+            // If this is a retry, return the exemption that the first attempt stored.
+            let exemptions = self.query_exemptions(tenant, number, shard, deadline).await.unwrap_or_default();
+            if let Some((stored, removal)) = exemptions.into_iter().find(|(stored, _)| stored.id == id) {
+                return Ok(exemption_to_proto(number, stored, removal));
             }
         }
-        Ok(shown(number, Exemption { id, ..exemption }, None))
+        Ok(exemption_to_proto(number, Exemption { id, ..exemption }, None))
     }
 
     /// Nodes of an earlier release cannot store express consent, and would apply a brand's exemption to every brand.
-    async fn check_level(&self, grants: impl IntoIterator<Item = &Grant>) -> Result<(), Invalid> {
-        let is_new = |grant: &Grant| !grant.brand.is_empty() || grant.ground == Ground::ExpressConsent.as_str();
-        let has_new = grants.into_iter().any(is_new);
-        if !has_new || self.cluster.reaches_level(TENANT_ISOLATION).await {
+    async fn check_level(&self, grants: impl IntoIterator<Item = &Grant>) -> Result<(), InvalidField> {
+        let needs_level = |grant: &Grant| !grant.brand.is_empty() || grant.ground == Basis::ExpressConsent.as_str();
+        let any_needs_level = grants.into_iter().any(needs_level);
+        if !any_needs_level || self.cluster.reaches_level(TENANT_ISOLATION).await {
             return Ok(());
         }
-        let why = format!(
+        let message = format!(
             "a brand or express consent needs feature level {TENANT_ISOLATION}; `dnc cluster upgrade` shows the remaining steps"
         );
-        Err(Invalid::new("ground", why))
+        Err(InvalidField::new("ground", message))
     }
 
-    async fn try_revoke(&self, tenant: TenantId, revocation: Revocation) -> Result<Revoked, Error> {
-        let deadline = Instant::now() + self.limit;
-        Invalid::require("reason", &revocation.reason, MAX_TEXT)?;
-        Invalid::limit("revoked_by", &revocation.revoked_by, MAX_ID_BYTES)?;
-        let request = request_id(&revocation.request_id)?;
-        let number = number(&revocation.phone_number)?;
-        let exemptions = named(&revocation.exemption_ids)?;
+    async fn try_revoke(&self, tenant: TenantId, revocation: Revocation) -> Result<RevokeResult, Error> {
+        let deadline = Instant::now() + self.timeout;
+        InvalidField::require("reason", &revocation.reason, MAX_TEXT_BYTES)?;
+        InvalidField::check_len("revoked_by", &revocation.revoked_by, MAX_ID_BYTES)?;
+        let write_id = request_id_or_new(&revocation.request_id)?;
+        let number = parse_number(&revocation.phone_number)?;
+        let exemptions = parse_exemption_ids(&revocation.exemption_ids)?;
         let shard = self.shard(number)?;
         let removal = suppression::Removal {
-            request: Some(request),
+            request: Some(write_id),
             reason: revocation.reason,
             removed_by: revocation.revoked_by,
             removed_ms: clock::now_ms(),
         };
-        // Also where nothing stands: what came before this must not be granted after it.
-        let command = ShardCommand::Revoke { request, number, tenant, exemptions, removal };
-        let ShardReply::Revoked { removed: revoked } = self.write(shard, request, &command, deadline).await? else {
+        // Write the revocation even if no exemption is active, so that an earlier purchase, inquiry or consent cannot
+        // be granted later.
+        let command = ShardCommand::Revoke { request: write_id, number, tenant, exemptions, removal };
+        let ShardReply::Revoked { removed: revoked } = self.write(shard, write_id, &command, deadline).await? else {
             return Err(Error::Unexpected);
         };
-        self.log(number, request, "exemptions revoked");
-        Ok(Revoked { revoked, number })
+        self.log(number, write_id, "exemptions revoked");
+        Ok(RevokeResult { revoked, number })
     }
 
-    async fn of_number(
+    async fn query_exemptions(
         &self,
         tenant: TenantId,
         number: PhoneNumber,
@@ -310,17 +321,17 @@ impl Exemptions {
         deadline: Instant,
     ) -> Result<Vec<(Exemption, Option<suppression::Removal>)>, Error> {
         match self.cluster.query(shard, &ShardQuery::Exemptions { tenant, number }, deadline).await? {
-            ShardAnswer::Exemptions(found) => Ok(found),
+            QueryResponse::Exemptions(exemptions) => Ok(exemptions),
             _ => Err(Error::Unexpected),
         }
     }
 
     fn shard(&self, number: PhoneNumber) -> Result<ShardId, Error> {
-        let known = self.cluster.known();
-        if !can_answer(&known.catalog) {
+        let snapshot = self.cluster.snapshot();
+        if !can_serve(&snapshot.catalog) {
             return Err(Error::NotReady);
         }
-        Ok(ShardId(number.block().shard(known.catalog.shard_map.shards())))
+        Ok(ShardId(number.block().shard(snapshot.catalog.shard_map.shards())))
     }
 
     async fn write(
@@ -330,32 +341,33 @@ impl Exemptions {
         command: &ShardCommand,
         deadline: Instant,
     ) -> Result<ShardReply, Error> {
-        check_restored(&self.cluster.known().catalog)?;
-        self.room.single();
+        check_restored(&self.cluster.snapshot().catalog)?;
+        self.limiter.record_single_write();
         match self.cluster.write(shard, command, deadline).await {
-            Ok(ShardReply::Refused(why)) => Err(Error::Refused(why)),
+            Ok(ShardReply::Refused(error)) => Err(Error::Rejected(error)),
             Ok(reply) => Ok(reply),
-            Err(why @ (WriteError::NoLeader(_) | WriteError::Held { .. } | WriteError::NotPlaced)) => {
-                Err(Error::NotDone { why: why.to_string(), request_id })
+            Err(error @ (WriteError::NoLeader(_) | WriteError::NotAccepting { .. } | WriteError::NotPlaced)) => {
+                Err(Error::NotApplied { reason: error.to_string(), request_id })
             }
-            Err(WriteError::Unknown(_) | WriteError::BadReply(_)) => Err(Error::Unknown { request_id }),
+            Err(WriteError::Unknown(_) | WriteError::BadReply(_)) => Err(Error::OutcomeUnknown { request_id }),
         }
     }
 
-    fn log(&self, number: PhoneNumber, request: RequestId, what: &'static str) {
-        let known = self.cluster.known();
-        let number = known.catalog.founding.as_ref().map(|founding| LogKey(founding.log_key).of(number));
-        tracing::info!(number, write = %request, "{what}");
+    fn log(&self, number: PhoneNumber, write_id: RequestId, event: &'static str) {
+        let snapshot = self.cluster.snapshot();
+        let number = snapshot.catalog.bootstrap.as_ref().map(|config| LogKey(config.log_key).pseudonym(number));
+        tracing::info!(number, write = %write_id, "{event}");
     }
 }
 
-/// The exemptions that a caller named.
-fn named(exemption_ids: &[String]) -> Result<Vec<RequestId>, Invalid> {
-    if exemption_ids.len() > MAX_NAMED {
-        return Err(Invalid::new("exemption_ids", format!("must have at most {MAX_NAMED} items")));
+fn parse_exemption_ids(exemption_ids: &[String]) -> Result<Vec<RequestId>, InvalidField> {
+    if exemption_ids.len() > MAX_EXEMPTION_IDS {
+        return Err(InvalidField::new("exemption_ids", format!("must have at most {MAX_EXEMPTION_IDS} items")));
     }
-    let read = |text: &String| text.parse().map_err(|why: BadRequestId| Invalid::new("exemption_ids", why.to_string()));
-    exemption_ids.iter().map(read).collect()
+    let parse = |text: &String| {
+        text.parse().map_err(|error: ParseRequestIdError| InvalidField::new("exemption_ids", error.to_string()))
+    };
+    exemption_ids.iter().map(parse).collect()
 }
 
 #[cfg(test)]
@@ -366,13 +378,13 @@ mod tests;
 impl Diagnose for Error {
     fn reason(&self) -> Reason {
         match self {
-            Self::NotDone { request_id, .. } => reason!("write_not_applied", request_id = request_id.to_string()),
-            Self::Unknown { request_id } => reason!("outcome_unknown", request_id = request_id.to_string()),
-            Self::Invalid(why) => why.reason(),
-            Self::Refused(why) => why.reason(),
+            Self::NotApplied { request_id, .. } => reason!("write_not_applied", request_id = request_id.to_string()),
+            Self::OutcomeUnknown { request_id } => reason!("outcome_unknown", request_id = request_id.to_string()),
+            Self::Invalid(error) => error.reason(),
+            Self::Rejected(error) => error.reason(),
             Self::NotReady => reason!("not_ready"),
             Self::NotRestored => reason!("awaiting_restore"),
-            Self::Unanswered(..) => reason!("shard_unavailable"),
+            Self::Query(..) => reason!("shard_unavailable"),
             Self::Unexpected => reason!("internal"),
         }
     }

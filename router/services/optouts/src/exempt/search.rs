@@ -1,60 +1,69 @@
-//! Finds exemptions in the order of their numbers, a page at a time.
+//! Paginated search of exemptions, ordered by phone number.
 
-use dnc_cluster::can_answer;
-use dnc_core::failure::Invalid;
+use dnc_cluster::can_serve;
+use dnc_core::failure::InvalidField;
 use dnc_core::ids::TenantId;
-use dnc_core::query::{ExemptionSearch, MAX_PAGE};
-use dnc_core::suppression::MAX_TEXT;
+use dnc_core::query::{ExemptionSearch, MAX_PAGE_SIZE};
+use dnc_core::suppression::MAX_TEXT_BYTES;
 use dnc_proto::v1::{SearchExemptionsRequest, SearchExemptionsResponse};
 
-use super::{Exemptions, ground, shown};
-use crate::suppress::page::{PageRequest, shards_of};
+use super::{Exemptions, exemption_to_proto, parse_basis};
+use crate::suppress::page::{PageRequest, shards_for_range};
 use crate::suppress::prefix::{self, Range};
-use crate::suppress::{Error, number};
+use crate::suppress::{Error, parse_number};
 
 // === impl Exemptions ===
 
 impl Exemptions {
-    /// A page of what is to be found.
+    /// Returns one page of the tenant's exemptions that match the request.
     pub async fn search(
         &self,
         tenant: TenantId,
-        question: &SearchExemptionsRequest,
+        request: &SearchExemptionsRequest,
     ) -> Result<SearchExemptionsResponse, Error> {
-        let asked = PageRequest::new(question.limit, &question.cursor, self.limit)?;
-        Invalid::limit("source", &question.source, MAX_TEXT)?;
-        let ground = if question.ground.is_empty() { None } else { Some(ground(&question.ground)?) };
-        let source = Some(question.source.clone()).filter(|source| !source.is_empty());
-        let known = self.cluster.known();
-        if !can_answer(&known.catalog) {
+        let page = PageRequest::new(request.limit, &request.cursor, self.timeout)?;
+        InvalidField::check_len("source", &request.source, MAX_TEXT_BYTES)?;
+        let basis = if request.ground.is_empty() { None } else { Some(parse_basis(&request.ground)?) };
+        let source = Some(request.source.clone()).filter(|source| !source.is_empty());
+        let snapshot = self.cluster.snapshot();
+        if !can_serve(&snapshot.catalog) {
             return Err(Error::NotReady);
         }
-        let count = known.catalog.shard_map.shards();
-        let searches: Vec<_> = ranges(question)?
+        let shard_count = snapshot.catalog.shard_map.shards();
+        let searches: Vec<_> = number_ranges(request)?
             .into_iter()
             .map(|(first, last)| {
-                let (source, ended) = (source.clone(), question.ended);
-                let search =
-                    ExemptionSearch { tenant, first, last, source, ground, ended, after: None, limit: MAX_PAGE };
-                (search, shards_of(first, last, count))
+                let (source, ended) = (source.clone(), request.ended);
+                let search = ExemptionSearch {
+                    tenant,
+                    first,
+                    last,
+                    source,
+                    ground: basis,
+                    ended,
+                    after: None,
+                    limit: MAX_PAGE_SIZE,
+                };
+                (search, shards_for_range(first, last, shard_count))
             })
             .collect();
-        let about: Vec<_> = searches.iter().map(|(search, _)| search.clone()).collect();
-        let (found, cursor) = asked.find(&self.cluster, &about, searches).await?;
-        let exemptions = found.into_iter().map(|one| shown(one.number, one.exemption, one.removal)).collect();
+        let criteria: Vec<_> = searches.iter().map(|(search, _)| search.clone()).collect();
+        let (entries, cursor) = page.fetch(&self.cluster, &criteria, searches).await?;
+        let exemptions =
+            entries.into_iter().map(|entry| exemption_to_proto(entry.number, entry.exemption, entry.removal)).collect();
         Ok(SearchExemptionsResponse { exemptions, cursor })
     }
 }
 
-/// The numbers that are asked for.
-fn ranges(question: &SearchExemptionsRequest) -> Result<Vec<Range>, Invalid> {
-    match (question.number.as_str(), question.prefix.as_str()) {
+/// Returns the ranges of numbers selected by the request's `number` or `prefix`.
+fn number_ranges(request: &SearchExemptionsRequest) -> Result<Vec<Range>, InvalidField> {
+    match (request.number.as_str(), request.prefix.as_str()) {
         ("", "") => Ok(vec![(0, u64::MAX)]),
         ("", prefix) => prefix::ranges(prefix),
         (text, "") => {
-            let number = number(text).map_err(|why| Invalid::new("number", why.detail))?.to_u64();
+            let number = parse_number(text).map_err(|error| InvalidField::new("number", error.detail))?.to_u64();
             Ok(vec![(number, number)])
         }
-        _ => Err(Invalid::new("search", "specify number or prefix, not both")),
+        _ => Err(InvalidField::new("search", "specify number or prefix, not both")),
     }
 }

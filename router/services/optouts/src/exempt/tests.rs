@@ -1,10 +1,10 @@
-//! Exemptions against a cluster that fails on demand.
+//! Tests of single-number exemption operations against a fake cluster.
 
 use super::*;
-use dnc_cluster::testing::{Fake, Written};
+use dnc_cluster::testing::{FakeCluster, WriteMode};
 use dnc_core::tenant::DEFAULT_TENANT_ID as TENANT;
 
-fn rooms(fake: &Fake) -> Exemptions {
+fn new_service(fake: &FakeCluster) -> Exemptions {
     Exemptions::new(fake.shared(), Duration::from_secs(5))
 }
 
@@ -25,51 +25,51 @@ fn revocation() -> Revocation {
 }
 
 #[tokio::test]
-async fn an_exemption_is_granted_listed_and_revoked_with_a_trace() {
-    let fake = Fake::founded();
-    let rooms = rooms(&fake);
-    let granted = rooms.grant(TENANT, grant()).await.expect("granted");
+async fn revoked_exemption_is_listed_with_its_removal_record() {
+    let fake = FakeCluster::bootstrapped();
+    let service = new_service(&fake);
+    let granted = service.grant(TENANT, grant()).await.expect("granted");
     assert_eq!(granted.proof_sha256, "ab".repeat(32));
-    let (number, listed) = rooms.list(TENANT, "2015550100").await.expect("listed");
+    let (number, listed) = service.list(TENANT, "2015550100").await.expect("listed");
     assert_eq!((number.to_string().as_str(), &listed), ("+12015550100", &vec![granted]));
-    assert_eq!(rooms.revoke(TENANT, revocation()).await.expect("revoked").revoked, 1);
-    let (_, listed) = rooms.list(TENANT, "2015550100").await.expect("listed");
-    assert_eq!(listed[0].removal.as_ref().expect("a trace").reason, "they asked");
-    assert_eq!(rooms.revoke(TENANT, revocation()).await.expect("nothing stands").revoked, 0);
+    assert_eq!(service.revoke(TENANT, revocation()).await.expect("revoked").revoked, 1);
+    let (_, listed) = service.list(TENANT, "2015550100").await.expect("listed");
+    assert_eq!(listed[0].removal.as_ref().expect("a removal record").reason, "they asked");
+    assert_eq!(service.revoke(TENANT, revocation()).await.expect("a no-op revocation").revoked, 0);
 }
 
 #[tokio::test]
-async fn a_repeated_grant_grants_once_and_a_named_revocation_ends_only_what_it_names() {
-    let fake = Fake::founded();
-    let rooms = rooms(&fake);
+async fn grant_is_idempotent_and_revocation_by_id_keeps_the_others() {
+    let fake = FakeCluster::bootstrapped();
+    let service = new_service(&fake);
     let id = "0123456789abcdef0123456789abcdef";
     for _ in 0..2 {
-        let granted = rooms.grant(TENANT, Grant { request_id: id.into(), ..grant() }).await.expect("granted");
+        let granted = service.grant(TENANT, Grant { request_id: id.into(), ..grant() }).await.expect("granted");
         assert_eq!(granted.exemption_id, id);
     }
-    rooms.grant(TENANT, Grant { ground: "consent".into(), ..grant() }).await.expect("granted");
-    assert_eq!(rooms.list(TENANT, "2015550100").await.expect("listed").1.len(), 2);
-    let named = Revocation { exemption_ids: vec![id.into()], ..revocation() };
-    assert_eq!(rooms.revoke(TENANT, named).await.expect("revoked").revoked, 1);
-    let (_, listed) = rooms.list(TENANT, "2015550100").await.expect("listed");
-    assert_eq!(listed.iter().filter(|one| one.removal.is_none()).count(), 1);
+    service.grant(TENANT, Grant { ground: "consent".into(), ..grant() }).await.expect("granted");
+    assert_eq!(service.list(TENANT, "2015550100").await.expect("listed").1.len(), 2);
+    let by_id = Revocation { exemption_ids: vec![id.into()], ..revocation() };
+    assert_eq!(service.revoke(TENANT, by_id).await.expect("revoked").revoked, 1);
+    let (_, listed) = service.list(TENANT, "2015550100").await.expect("listed");
+    assert_eq!(listed.iter().filter(|exemption| exemption.removal.is_none()).count(), 1);
 }
 
 #[tokio::test]
-async fn one_tenant_neither_sees_nor_ends_the_others_exemptions() {
-    let fake = Fake::founded();
-    let rooms = rooms(&fake);
-    let granted = rooms.grant(TENANT, grant()).await.expect("granted");
+async fn tenant_cannot_see_or_revoke_another_tenants_exemptions() {
+    let fake = FakeCluster::bootstrapped();
+    let service = new_service(&fake);
+    let granted = service.grant(TENANT, grant()).await.expect("granted");
     let other = TenantId(7);
-    assert!(rooms.list(other, "2015550100").await.expect("listed").1.is_empty());
-    let named = Revocation { exemption_ids: vec![granted.exemption_id], ..revocation() };
-    assert_eq!(rooms.revoke(other, named).await.expect("nothing of its own").revoked, 0);
+    assert!(service.list(other, "2015550100").await.expect("listed").1.is_empty());
+    let by_id = Revocation { exemption_ids: vec![granted.exemption_id], ..revocation() };
+    assert_eq!(service.revoke(other, by_id).await.expect("a no-op revocation").revoked, 0);
 }
 
 #[tokio::test]
-async fn every_bad_request_is_refused_by_field_and_nothing_is_written() {
-    let fake = Fake::founded();
-    let rooms = rooms(&fake);
+async fn invalid_fields_are_rejected_without_writing() {
+    let fake = FakeCluster::bootstrapped();
+    let service = new_service(&fake);
     for (field, grant) in [
         ("phone_number", Grant { phone_number: "911".into(), ..grant() }),
         ("ground", Grant { ground: "friendship".into(), ..grant() }),
@@ -81,23 +81,27 @@ async fn every_bad_request_is_refused_by_field_and_nothing_is_written() {
         ("granted_by", Grant { granted_by: " ".into(), ..grant() }),
         ("request_id", Grant { request_id: "7".into(), ..grant() }),
     ] {
-        let error = rooms.grant(TENANT, grant).await.expect_err(field);
-        assert!(matches!(&error, Error::Invalid(why) if why.field == field), "{error}");
+        let error = service.grant(TENANT, grant).await.expect_err(field);
+        assert!(matches!(&error, Error::Invalid(invalid) if invalid.field == field), "{error}");
     }
     let no_reason = Revocation { reason: String::new(), ..revocation() };
-    assert!(matches!(rooms.revoke(TENANT, no_reason).await, Err(Error::Invalid(why)) if why.field == "reason"));
+    assert!(
+        matches!(service.revoke(TENANT, no_reason).await, Err(Error::Invalid(invalid)) if invalid.field == "reason")
+    );
     let bad_id = Revocation { exemption_ids: vec!["7".into()], ..revocation() };
-    assert!(matches!(rooms.revoke(TENANT, bad_id).await, Err(Error::Invalid(why)) if why.field == "exemption_ids"));
+    assert!(
+        matches!(service.revoke(TENANT, bad_id).await, Err(Error::Invalid(invalid)) if invalid.field == "exemption_ids")
+    );
     assert!(fake.written().is_empty());
 }
 
 #[tokio::test]
-async fn a_revocation_that_is_not_in_the_log_is_not_acknowledged() {
-    let fake = Fake::founded();
-    let rooms = rooms(&fake);
-    rooms.grant(TENANT, grant()).await.expect("granted");
-    fake.answer_writes(Written::Fail);
-    let error = rooms.revoke(TENANT, revocation()).await.expect_err("not confirmed");
-    assert!(matches!(error, Error::Unknown { .. }), "{error}");
-    assert_eq!(error.kind(), Kind::Unavailable);
+async fn unconfirmed_revocation_is_not_acknowledged() {
+    let fake = FakeCluster::bootstrapped();
+    let service = new_service(&fake);
+    service.grant(TENANT, grant()).await.expect("granted");
+    fake.set_write_mode(WriteMode::Fail);
+    let error = service.revoke(TENANT, revocation()).await.expect_err("not confirmed");
+    assert!(matches!(error, Error::OutcomeUnknown { .. }), "{error}");
+    assert_eq!(error.kind(), FailureKind::Unavailable);
 }

@@ -1,8 +1,8 @@
-//! What the columns of an exemption file mean. A column counts by its name alone. One that is not known needs a decision,
-//! because it could restrict who may be called.
+//! Classifies the columns of an exemption file by their header names alone. The user must explicitly map or ignore an
+//! unknown column, because it could restrict who may be called.
 
 use anyhow::{Result, bail, ensure};
-use dnc_core::exemption::Ground;
+use dnc_core::exemption::Basis;
 use dnc_diagnostic::reason;
 use dnc_files::plain_name;
 use dnc_proto::v1::GrantExemptionRequest;
@@ -10,7 +10,7 @@ use dnc_proto::v1::GrantExemptionRequest;
 use super::exemptions::ReadOptions;
 
 /// Names of the phone column. The first two are preferred.
-const PHONE: [&str; 9] = [
+const PHONE_NAMES: [&str; 9] = [
     "phone",
     "phonenumber",
     "telephone",
@@ -22,43 +22,43 @@ const PHONE: [&str; 9] = [
     "cellphone",
 ];
 /// Columns that cannot restrict who may be called. An export's own ID and time are replaced on import.
-const UNRELATED: &str = "exemptionid grantedat rejectedbecause id name firstname lastname fullname middlename salutation title \
+const HARMLESS_NAMES: &str = "exemptionid grantedat rejectedbecause id name firstname lastname fullname middlename salutation title \
     email emailaddress company companyname address address1 address2 street streetaddress city zip zipcode postalcode \
     number orderid ordernumber invoicenumber accountid accountnumber accountname amount total ordertotal totalspent product";
 
 /// Names of the brand column.
-const BRAND: [&str; 4] = ["brand", "brandname", "seller", "sellername"];
+const BRAND_NAMES: [&str; 4] = ["brand", "brandname", "seller", "sellername"];
 /// Names that can mean the seller or the consumer's employer.
-const COMPANY: [&str; 2] = ["company", "companyname"];
+const COMPANY_NAMES: [&str; 2] = ["company", "companyname"];
 
-/// What a column contains.
+/// The meaning of a column.
 #[derive(Clone, Copy)]
 pub enum Column {
     Phone,
-    /// The date of this basis.
-    Day(Ground),
-    /// The date of the basis in another column or in `--ground`.
+    /// The date of a purchase, inquiry or consent.
+    Date(Basis),
+    /// A date whose basis comes from another column or from `--ground`.
     Since,
     Basis,
-    /// Another field of the exemption, with its meaning for the user.
+    /// Another field of the exemption: its label for the user, and its accessor.
     Field(&'static str, fn(&mut GrantExemptionRequest) -> &mut String),
     Ignored,
     /// Ignored, but it may name the seller.
     Company,
-    /// No header, as spreadsheets write next to a table.
-    Nameless,
+    /// A column without a header, which spreadsheets often write next to a table.
+    Unnamed,
 }
 
-/// The meaning of each column of a header.
-pub fn of(names: &[String], asked: &ReadOptions) -> Result<Vec<Column>> {
-    let mut plain_names: Vec<String> = names.iter().map(|name| plain_name(name)).collect();
-    // Before any name is shown: without a header, they are the names and numbers of people.
+/// Returns the meaning of each column in a header. Fails on unknown, duplicate or missing columns.
+pub fn classify(names: &[String], options: &ReadOptions) -> Result<Vec<Column>> {
+    let mut normalized: Vec<String> = names.iter().map(|name| plain_name(name)).collect();
+    // Check this before any error quotes a column name: without a header, the first row contains personal data.
     let has_number = names.iter().any(|name| name.bytes().filter(u8::is_ascii_digit).count() >= 7);
     const NO_HEADER: &str = "the first line must name the columns, such as phone_number,purchase_date";
     ensure!(!has_number, reason!("header_missing").message(NO_HEADER));
-    for mapping in &asked.mappings {
-        let is_field = PHONE.contains(&mapping.field.as_str())
-            || Column::named(&mapping.field).is_some_and(|column| !matches!(column, Column::Ignored));
+    for mapping in &options.mappings {
+        let is_field = PHONE_NAMES.contains(&mapping.field.as_str())
+            || Column::from_name(&mapping.field).is_some_and(|column| !matches!(column, Column::Ignored));
         ensure!(
             is_field,
             reason!("invalid_column_mapping").message(
@@ -66,45 +66,46 @@ pub fn of(names: &[String], asked: &ReadOptions) -> Result<Vec<Column>> {
              purchase_date"
             )
         );
-        let Some(at) = names.iter().position(|name| plain_name(name) == plain_name(&mapping.column)) else {
+        let Some(index) = names.iter().position(|name| plain_name(name) == plain_name(&mapping.column)) else {
             bail!(reason!("invalid_column_mapping").message(format!("the file has no column {:?}", mapping.column)));
         };
-        plain_names[at].clone_from(&mapping.field);
+        normalized[index].clone_from(&mapping.field);
     }
     ensure!(
-        plain_names.iter().any(|name| PHONE.contains(&name.as_str())),
+        normalized.iter().any(|name| PHONE_NAMES.contains(&name.as_str())),
         reason!("column_missing", field = "phone_number")
             .message(format!("{NO_HEADER}; for other names, select the phone column"))
     );
-    if let Some(unknown) = asked.ignored.iter().find(|name| !plain_names.contains(&plain_name(name))) {
+    if let Some(unknown) = options.ignored.iter().find(|name| !normalized.contains(&plain_name(name))) {
         bail!(
             reason!("ignored_column_not_found")
                 .message(format!("cannot ignore column {unknown:?}: the file has no such column"))
         );
     }
-    let is_ignored = |name: &str| !name.is_empty() && asked.ignored.iter().any(|ignored| plain_name(ignored) == name);
-    let has_usual_phone = plain_names.iter().any(|name| PHONE[..2].contains(&name.as_str()) && !is_ignored(name));
-    let phones = if has_usual_phone { &PHONE[..2] } else { &PHONE[..] };
-    // Outside an address, a state may be a status.
+    let is_ignored = |name: &str| !name.is_empty() && options.ignored.iter().any(|ignored| plain_name(ignored) == name);
+    let has_preferred_phone =
+        normalized.iter().any(|name| PHONE_NAMES[..2].contains(&name.as_str()) && !is_ignored(name));
+    let phones = if has_preferred_phone { &PHONE_NAMES[..2] } else { &PHONE_NAMES[..] };
+    // Without other address columns, a `state` column could be a status.
     let has_address =
-        plain_names.iter().any(|name| ["city", "zip", "postalcode"].iter().any(|part| name.ends_with(part)));
-    let brands = plain_names.iter().filter(|name| BRAND.contains(&name.as_str()) && !is_ignored(name));
+        normalized.iter().any(|name| ["city", "zip", "postalcode"].iter().any(|part| name.ends_with(part)));
+    let brands = normalized.iter().filter(|name| BRAND_NAMES.contains(&name.as_str()) && !is_ignored(name));
     let brands = brands.count();
     let is_consent = |column: Column| match column {
-        Column::Day(ground) => ground.is_consent(),
-        Column::Since => asked.usual.ground.ends_with("consent"),
+        Column::Date(basis) => basis.is_consent(),
+        Column::Since => options.defaults.ground.ends_with("consent"),
         Column::Basis => true,
         _ => false,
     };
     let may_have_consent =
-        plain_names.iter().filter(|name| !is_ignored(name)).filter_map(|name| Column::named(name)).any(is_consent);
+        normalized.iter().filter(|name| !is_ignored(name)).filter_map(|name| Column::from_name(name)).any(is_consent);
     let (mut columns, mut unknown) = (Vec::new(), Vec::new());
-    for (name, key) in names.iter().zip(&plain_names) {
-        match Column::named(key) {
+    for (name, key) in names.iter().zip(&normalized) {
+        match Column::from_name(key) {
             _ if is_ignored(key) => columns.push(Column::Ignored),
             _ if phones.contains(&key.as_str()) => columns.push(Column::Phone),
-            _ if brands == 0 && COMPANY.contains(&key.as_str()) && may_have_consent => unknown.push(name),
-            _ if brands == 0 && COMPANY.contains(&key.as_str()) => columns.push(Column::Company),
+            _ if brands == 0 && COMPANY_NAMES.contains(&key.as_str()) && may_have_consent => unknown.push(name),
+            _ if brands == 0 && COMPANY_NAMES.contains(&key.as_str()) => columns.push(Column::Company),
             Some(column) => columns.push(column),
             None if has_address && ["state", "billingstate", "shippingstate"].contains(&key.as_str()) => {
                 columns.push(Column::Ignored)
@@ -133,9 +134,9 @@ pub fn of(names: &[String], asked: &ReadOptions) -> Result<Vec<Column>> {
         count(|column| matches!(column, Column::Phone)) == 1,
         reason!("duplicate_column").message("the file needs exactly one phone_number column")
     );
-    let is_twice = |at: usize| !plain_names[at].is_empty() && plain_names[..at].contains(&plain_names[at]);
-    if let Some(at) = (0..names.len()).find(|at| is_twice(*at)) {
-        bail!(reason!("duplicate_column").message(format!("column {:?} appears twice", names[at])));
+    let is_duplicate = |index: usize| !normalized[index].is_empty() && normalized[..index].contains(&normalized[index]);
+    if let Some(index) = (0..names.len()).find(|index| is_duplicate(*index)) {
+        bail!(reason!("duplicate_column").message(format!("column {:?} appears twice", names[index])));
     }
     ensure!(
         brands <= 1,
@@ -149,13 +150,13 @@ pub fn of(names: &[String], asked: &ReadOptions) -> Result<Vec<Column>> {
         reason!("duplicate_column").message("the file has both a basis and a ground column; delete one")
     );
     ensure!(
-        has_since || count(|column| matches!(column, Column::Day(_))) > 0,
+        has_since || count(|column| matches!(column, Column::Date(_))) > 0,
         reason!("date_column_missing").message(
             "the file needs a purchase_date, inquiry_date or consent_date column, or a since column and a basis"
         )
     );
     ensure!(
-        has_since || (bases == 0 && asked.usual.ground.is_empty()),
+        has_since || (bases == 0 && options.defaults.ground.is_empty()),
         reason!("basis_without_date_column").message(
             "a basis or a basis column needs a since column; purchase_date, inquiry_date and consent_date imply \
          their own basis"
@@ -167,47 +168,49 @@ pub fn of(names: &[String], asked: &ReadOptions) -> Result<Vec<Column>> {
 // === impl Column ===
 
 impl Column {
-    fn named(name: &str) -> Option<Self> {
-        let without = |prefixes: &[&str]| prefixes.iter().find_map(|prefix| name.strip_prefix(*prefix)).unwrap_or(name);
-        let is_unrelated =
-            UNRELATED.split(' ').any(|known| known == without(&["customer", "contact", "billing", "shipping"]));
-        Some(match without(&["last", "latest", "mostrecent"]) {
-            "purchasedate" | "orderdate" => Self::Day(Ground::Purchase),
-            "inquirydate" => Self::Day(Ground::Inquiry),
-            "consentdate" | "writtenconsentdate" => Self::Day(Ground::Consent),
-            "expressconsentdate" => Self::Day(Ground::ExpressConsent),
+    fn from_name(name: &str) -> Option<Self> {
+        let strip_prefixes =
+            |prefixes: &[&str]| prefixes.iter().find_map(|prefix| name.strip_prefix(*prefix)).unwrap_or(name);
+        let is_harmless = HARMLESS_NAMES
+            .split(' ')
+            .any(|known| known == strip_prefixes(&["customer", "contact", "billing", "shipping"]));
+        Some(match strip_prefixes(&["last", "latest", "mostrecent"]) {
+            "purchasedate" | "orderdate" => Self::Date(Basis::Purchase),
+            "inquirydate" => Self::Date(Basis::Inquiry),
+            "consentdate" | "writtenconsentdate" => Self::Date(Basis::Consent),
+            "expressconsentdate" => Self::Date(Basis::ExpressConsent),
             _ => match name {
-                "" => Self::Nameless,
+                "" => Self::Unnamed,
                 "since" => Self::Since,
                 "ground" | "basis" => Self::Basis,
-                "expiresat" => Self::Field("expiration time", |one| &mut one.expires_at),
-                "proof" => Self::Field("proof", |one| &mut one.proof),
-                "proofsha256" => Self::Field("proof checksum", |one| &mut one.proof_sha256),
-                "consumername" => Self::Field("consumer name", |one| &mut one.consumer_name),
-                "consentpurpose" | "goods" => Self::Field("consent purpose", |one| &mut one.purpose),
-                "consentrequest" => Self::Field("consent request", |one| &mut one.consent_request),
-                _ if BRAND.contains(&name) => Self::Field("brand", |one| &mut one.brand),
-                "notes" => Self::Field("notes", |one| &mut one.notes),
-                "grantedby" => Self::Field("granted by", |one| &mut one.granted_by),
-                "source" => Self::Field("source", |one| &mut one.source),
-                _ if is_unrelated => Self::Ignored,
+                "expiresat" => Self::Field("expiration time", |grant| &mut grant.expires_at),
+                "proof" => Self::Field("proof", |grant| &mut grant.proof),
+                "proofsha256" => Self::Field("proof checksum", |grant| &mut grant.proof_sha256),
+                "consumername" => Self::Field("consumer name", |grant| &mut grant.consumer_name),
+                "consentpurpose" | "goods" => Self::Field("consent purpose", |grant| &mut grant.purpose),
+                "consentrequest" => Self::Field("consent request", |grant| &mut grant.consent_request),
+                _ if BRAND_NAMES.contains(&name) => Self::Field("brand", |grant| &mut grant.brand),
+                "notes" => Self::Field("notes", |grant| &mut grant.notes),
+                "grantedby" => Self::Field("granted by", |grant| &mut grant.granted_by),
+                "source" => Self::Field("source", |grant| &mut grant.source),
+                _ if is_harmless => Self::Ignored,
                 _ => return None,
             },
         })
     }
 
-    /// Its meaning, for the user.
+    /// Returns the label shown to the user.
     pub fn meaning(self) -> &'static str {
         match self {
             Self::Phone => "phone number",
-            Self::Day(Ground::Purchase) => "purchase date",
-            Self::Day(Ground::Inquiry) => "inquiry date",
-            Self::Day(Ground::Consent) => "consent date",
-            Self::Day(Ground::ExpressConsent) => "express consent date",
+            Self::Date(Basis::Purchase) => "purchase date",
+            Self::Date(Basis::Inquiry) => "inquiry date",
+            Self::Date(Basis::Consent) => "consent date",
+            Self::Date(Basis::ExpressConsent) => "express consent date",
             Self::Since => "date",
             Self::Basis => "basis",
             Self::Field(meaning, _) => meaning,
-            Self::Ignored | Self::Company | Self::Nameless => "ignored",
+            Self::Ignored | Self::Company | Self::Unnamed => "ignored",
         }
     }
 }

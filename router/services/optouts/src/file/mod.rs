@@ -1,8 +1,9 @@
-//! Opt-out and exemption files as people keep them, for the command line and for uploads. `dnc-files` splits them into rows;
-//! this module decides what the other columns mean. Its errors are text for the user.
+//! Parses user-supplied opt-out and exemption files, for the command line and for uploads. `dnc-files` splits them into
+//! rows, and this module interprets the columns. Its error messages are shown to the user.
 //!
-//! [`opt_outs`] and [`exemptions`] read a file, [`replace`] compares an exemption file with what its source granted before,
-//! and [`upload`] applies a file inside a router. The command line sends the rows itself, so that it can resume.
+//! [`opt_outs`] and [`exemptions`] read a file, [`replace`] compares an exemption file with earlier grants from the
+//! same source, and [`upload`] applies a file inside a router. The command line sends the rows itself, so that it can
+//! resume.
 
 mod exemption_columns;
 pub mod exemptions;
@@ -13,9 +14,9 @@ pub mod upload;
 
 pub use dnc_files::{ColumnMapping, RejectTable};
 
-pub use self::fields::Fields;
+pub use self::fields::FieldMapper;
 
-/// How many invalid lines are named.
-const NAMED: usize = 20;
+/// The maximum number of invalid lines that are reported individually.
+const MAX_REPORTED_LINES: usize = 20;
 /// The most distinct dates that are examined to infer the order of day and month.
 const MAX_DATES: usize = 100_000;

@@ -1,4 +1,4 @@
-//! One number into a live registry.
+//! Adds a single opt-out to an internal DNC registry.
 
 use dnc_clock::now_ms;
 use dnc_core::command::{self, ShardCommand, ShardReply};
@@ -8,27 +8,27 @@ use dnc_core::release::TENANT_ISOLATION;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
 
-use super::target::{named, open};
-use super::{Addition, Error, Suppressions, entry, limits, outcome_of, scopes};
+use super::target::{name_or_default, writable_registry};
+use super::{Addition, Error, Suppressions, details, entry, outcome_label, scopes};
 use crate::telemetry;
 
-/// A number that is listed now.
+/// The result of adding an opt-out.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Added {
-    /// The entry.
+pub struct AddResult {
+    /// The new entry's ID.
     pub id: RequestId,
-    /// The number.
+    /// The number that was opted out.
     pub number: PhoneNumber,
-    /// The registry.
+    /// The name of the registry that contains the entry.
     pub registry: String,
-    /// Exemptions of the number that it ended.
+    /// How many of the number's exemptions the opt-out revoked.
     pub exemptions_ended: u64,
-    /// A warning about its scope or date.
+    /// A warning about the entry's scope or request date.
     pub note: Option<Diagnostic>,
 }
 
-impl From<Added> for v1::AddSuppressionResponse {
-    fn from(added: Added) -> Self {
+impl From<AddResult> for v1::AddSuppressionResponse {
+    fn from(added: AddResult) -> Self {
         Self {
             suppression_id: added.id.to_string(),
             phone_number: added.number.to_string(),
@@ -43,25 +43,25 @@ impl From<Added> for v1::AddSuppressionResponse {
 // === impl Suppressions ===
 
 impl Suppressions {
-    /// Lists a number.
-    pub async fn add(&self, tenant: TenantId, addition: Addition) -> Result<Added, Error> {
-        let outcome = self.try_add(tenant, addition).await;
-        telemetry::suppression("add", outcome_of(&outcome));
-        self.counting.suppressions(tenant, u64::from(outcome.is_ok()), 0);
-        outcome
+    /// Adds an opt-out for one number.
+    pub async fn add(&self, tenant: TenantId, addition: Addition) -> Result<AddResult, Error> {
+        let result = self.try_add(tenant, addition).await;
+        telemetry::count_suppression("add", outcome_label(&result));
+        self.counters.add_suppressions(tenant, u64::from(result.is_ok()), 0);
+        result
     }
 
-    /// Fails unless additions with these fields are possible, whatever their numbers.
-    pub(crate) async fn validate(&self, tenant: TenantId, usual: &Addition) -> Result<(), Error> {
-        entry::origin(&usual.origin)?;
-        entry::scope(&usual.scope)?;
-        limits::suppression(&usual.clone().take_details())?;
-        let registry = named(&usual.registry);
-        open(&*self.catalog(&[registry]).await?, tenant, registry).map(drop)
+    /// Validates the default fields for a file of additions, independently of any phone number.
+    pub(crate) async fn validate_defaults(&self, tenant: TenantId, defaults: &Addition) -> Result<(), Error> {
+        entry::parse_origin(&defaults.origin)?;
+        entry::parse_scope(&defaults.scope)?;
+        details::encode_suppression(&defaults.clone().take_details())?;
+        let registry = name_or_default(&defaults.registry);
+        writable_registry(&*self.await_registries(&[registry]).await?, tenant, registry).map(drop)
     }
 
     /// A warning if a request date was given and the cluster cannot store it yet.
-    pub(super) async fn date_note(&self, has_date: bool) -> Option<Diagnostic> {
+    pub(super) async fn date_warning(&self, has_date: bool) -> Option<Diagnostic> {
         (has_date && !self.cluster.reaches_level(TENANT_ISOLATION).await).then(|| {
             reason!("request_date_not_stored").message(
                 "the request date was not stored, because the cluster's upgrade is not finalized; the opt-out is \
@@ -70,21 +70,21 @@ impl Suppressions {
         })
     }
 
-    async fn try_add(&self, tenant: TenantId, addition: Addition) -> Result<Added, Error> {
-        let request = entry::request_id(&addition.request_id)?;
+    async fn try_add(&self, tenant: TenantId, addition: Addition) -> Result<AddResult, Error> {
+        let request_id = entry::request_id_or_new(&addition.request_id)?;
         let registry = addition.registry.clone();
-        let (number, mut suppression) = entry::read(addition, request, tenant, now_ms())?;
-        let target = self.target_by(open, tenant, number, &registry, request).await?;
-        let date_note = self.date_note(suppression.requested_ms.is_some()).await;
-        let known = self.cluster.known();
-        open(&known, tenant, named(&registry))?;
-        let note = scopes::settle(&known.catalog, &mut suppression).or(date_note);
+        let (number, mut suppression) = entry::parse_addition(addition, request_id, tenant, now_ms())?;
+        let target = self.resolve_target_with(writable_registry, tenant, number, &registry, request_id).await?;
+        let date_warning = self.date_warning(suppression.requested_ms.is_some()).await;
+        let snapshot = self.cluster.snapshot();
+        writable_registry(&snapshot, tenant, name_or_default(&registry))?;
+        let note = scopes::normalize(&snapshot.catalog, &mut suppression).or(date_warning);
         let command = ShardCommand::Suppress(command::Addition { number, registry: target.registry, suppression });
         let (id, exemptions_ended) = match self.write(&target, &command).await? {
             ShardReply::Suppressed { id, exemptions_ended } => (id, exemptions_ended),
             _ => return Err(Error::Unexpected),
         };
         self.log(&target, "opt-out added");
-        Ok(Added { id, number, registry: target.registry_name, exemptions_ended, note })
+        Ok(AddResult { id, number, registry: target.registry_name, exemptions_ended, note })
     }
 }

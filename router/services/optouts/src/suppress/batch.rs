@@ -1,4 +1,4 @@
-//! Many entries to their shards: in commands, and accounted for one by one.
+//! Writes many opt-outs to their shards in batched commands, and tracks the outcome of each.
 
 use dnc_cluster::WriteError;
 use dnc_core::command::{Addition, ShardCommand, ShardReply};
@@ -10,45 +10,45 @@ use super::{Suppressions, commands, ids};
 
 /// One entry to be written.
 #[derive(Clone, Debug)]
-pub struct Item {
-    /// Where it stands in what the caller sent.
-    pub at: u64,
-    /// The entry.
+pub struct PendingEntry {
+    /// The item's index in a bulk request, or its line number in an import.
+    pub position: u64,
+    /// The opt-out to add.
     pub addition: Addition,
 }
 
-/// What became of one item.
+/// The outcome of writing one item.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It is done and stays done.
+    /// The write is durable.
     Acknowledged,
-    /// It was not done and will not be.
-    Refused(Diagnostic),
-    /// It was not done; repeating it is right.
-    NotDone(String),
-    /// It may have been done; repeating it is safe.
+    /// The write was rejected, and a retry will not help.
+    Rejected(Diagnostic),
+    /// The write was not applied and should be retried.
+    NotApplied(String),
+    /// The write may have been applied. A retry is safe.
     Unknown,
 }
 
-/// What became of all of them.
+/// The combined outcomes of a set of writes.
 #[derive(Debug, Default)]
-pub struct Written {
-    /// Each with its place, in no order.
+pub struct WriteSummary {
+    /// Each item's position and outcome, in no particular order.
     pub outcomes: Vec<(u64, Outcome)>,
-    /// How many were not there before.
+    /// How many entries did not exist before.
     pub added: u64,
-    /// The places of those that ended exemptions of their number, and how many.
+    /// The position of each item that revoked exemptions of its number, and how many it revoked.
     pub exemptions_ended: Vec<(u64, u64)>,
 }
 
 // === impl Outcome ===
 
 impl From<WriteError> for Outcome {
-    /// What became of the entries of a command that was not answered.
-    fn from(why: WriteError) -> Self {
-        match why {
-            WriteError::NoLeader(_) | WriteError::Held { .. } | WriteError::NotPlaced => {
-                Outcome::NotDone(why.to_string())
+    /// Returns the outcome for every item of a command that failed with `error`.
+    fn from(error: WriteError) -> Self {
+        match error {
+            WriteError::NoLeader(_) | WriteError::NotAccepting { .. } | WriteError::NotPlaced => {
+                Outcome::NotApplied(error.to_string())
             }
             WriteError::Unknown(_) | WriteError::BadReply(_) => Outcome::Unknown,
         }
@@ -58,78 +58,83 @@ impl From<WriteError> for Outcome {
 // === impl Suppressions ===
 
 impl Suppressions {
-    /// Writes these entries. Commands are named after the request and the entries in them.
+    /// Writes `items` to their shards. Each command's ID is derived from the request ID and the entries that it
+    /// contains.
     pub(super) async fn write_items(
         &self,
         tenant: TenantId,
-        request: RequestId,
-        items: Vec<Item>,
+        request_id: RequestId,
+        items: Vec<PendingEntry>,
         deadline: Instant,
-    ) -> Written {
-        let shards = self.cluster.known().catalog.shard_map.shards();
-        let shard_of = |item: &Item| ShardId(item.addition.number.block().shard(shards));
-        let size_of = |item: &Item| item.addition.suppression.size();
-        let write = |shard, batch| self.write_batch(tenant, request, shard, batch, deadline);
-        let mut all = Written::default();
-        for one in commands::write_all(&self.room.of(tenant), items, deadline, shard_of, size_of, write).await {
-            all.outcomes.extend(one.outcomes);
-            all.added += one.added;
-            all.exemptions_ended.extend(one.exemptions_ended);
+    ) -> WriteSummary {
+        let shards = self.cluster.snapshot().catalog.shard_map.shards();
+        let shard_of = |item: &PendingEntry| ShardId(item.addition.number.block().shard(shards));
+        let size_of = |item: &PendingEntry| item.addition.suppression.size();
+        let write = |shard, batch| self.write_batch(tenant, request_id, shard, batch, deadline);
+        let mut total = WriteSummary::default();
+        for summary in
+            commands::write_all(&self.limiter.for_tenant(tenant), items, deadline, shard_of, size_of, write).await
+        {
+            total.outcomes.extend(summary.outcomes);
+            total.added += summary.added;
+            total.exemptions_ended.extend(summary.exemptions_ended);
         }
-        all
+        total
     }
 
-    /// Writes one command. A shard takes all of it or nothing, so a refused one is halved until the entries that it was refused for stand alone.
+    /// Writes a batch to one shard. A shard applies a command atomically, so a rejected batch is bisected until the
+    /// offending entries are isolated.
     async fn write_batch(
         &self,
         tenant: TenantId,
-        request: RequestId,
+        request_id: RequestId,
         shard: ShardId,
-        batch: Vec<Item>,
+        batch: Vec<PendingEntry>,
         deadline: Instant,
-    ) -> Written {
-        let mut written = Written::default();
-        let mut todo = vec![batch];
-        while let Some(mut batch) = todo.pop() {
+    ) -> WriteSummary {
+        let mut summary = WriteSummary::default();
+        let mut pending = vec![batch];
+        while let Some(mut batch) = pending.pop() {
             if Instant::now() >= deadline {
-                let outcome = Outcome::NotDone("timed out before the write started".into());
-                written.outcomes.extend(batch.into_iter().map(|item| (item.at, outcome.clone())));
+                let outcome = Outcome::NotApplied("timed out before the write started".into());
+                summary.outcomes.extend(batch.into_iter().map(|item| (item.position, outcome.clone())));
                 continue;
             }
             let command = ShardCommand::SuppressMany {
-                request: ids::of_batch(tenant, request, batch.iter().map(|item| item.addition.suppression.id)),
+                request: ids::for_batch(tenant, request_id, batch.iter().map(|item| item.addition.suppression.id)),
                 additions: batch.iter().map(|item| item.addition.clone()).collect(),
             };
             let outcome = match self.cluster.write(shard, &command, deadline).await {
                 Ok(ShardReply::SuppressedMany { added, exemptions_ended }) => {
-                    written.added += added;
-                    let place = |id| batch.iter().find(|item| item.addition.suppression.id == id).map(|item| item.at);
-                    let ended = exemptions_ended.into_iter().filter_map(|(id, ended)| Some((place(id)?, ended)));
-                    written.exemptions_ended.extend(ended);
+                    summary.added += added;
+                    let position_of =
+                        |id| batch.iter().find(|item| item.addition.suppression.id == id).map(|item| item.position);
+                    let ended = exemptions_ended.into_iter().filter_map(|(id, ended)| Some((position_of(id)?, ended)));
+                    summary.exemptions_ended.extend(ended);
                     Outcome::Acknowledged
                 }
                 Ok(ShardReply::Refused(_)) if batch.len() > 1 => {
                     let rest = batch.split_off(batch.len() / 2);
-                    todo.extend([rest, batch]);
+                    pending.extend([rest, batch]);
                     continue;
                 }
-                Ok(ShardReply::Refused(why)) => Outcome::Refused(why.diagnostic()),
+                Ok(ShardReply::Refused(error)) => Outcome::Rejected(error.diagnostic()),
                 Ok(_) => Outcome::Unknown,
-                Err(why) => why.into(),
+                Err(error) => error.into(),
             };
-            written.outcomes.extend(batch.iter().map(|item| (item.at, outcome.clone())));
+            summary.outcomes.extend(batch.iter().map(|item| (item.position, outcome.clone())));
         }
-        written
+        summary
     }
 }
 
 impl Outcome {
-    /// Why the item was not acknowledged.
+    /// Returns the reason that the item was not acknowledged, or `None` if it was.
     pub fn diagnostic(&self) -> Option<Diagnostic> {
         Some(match self {
             Self::Acknowledged => return None,
-            Self::Refused(why) => why.clone(),
-            Self::NotDone(why) => reason!("write_not_applied").message(why),
+            Self::Rejected(error) => error.clone(),
+            Self::NotApplied(error) => reason!("write_not_applied").message(error),
             Self::Unknown => {
                 reason!("outcome_unknown").message("the write was not confirmed in time and may have been applied")
             }

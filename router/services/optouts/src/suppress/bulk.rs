@@ -1,235 +1,248 @@
-//! Many numbers in one request, each with an outcome of its own.
+//! Bulk additions and removals of opt-outs. Each item has its own outcome.
 //!
-//! Items are named by the request's id and their position, so whoever repeats the request names
-//! the same entries. Without `partial`, one malformed item stops all before anything is written.
+//! An item's ID is derived from the request ID and its position, so a retry refers to the same entries. Unless
+//! `partial` is set, one malformed item fails the request before anything is written.
 
 use std::collections::BTreeSet;
 
 use dnc_clock::now_ms;
 use dnc_core::command;
-use dnc_core::failure::Invalid;
+use dnc_core::failure::InvalidField;
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_diagnostic::{Diagnose, Diagnostic};
 use futures::StreamExt;
 use tokio::time::Instant;
 
-use super::batch::Item;
-use super::remove::{Which, Why, bounded};
-use super::target::{Target, live, named, open, shard};
-use super::{Bulk, BulkRemoval, Error, Fault, Outcome, Suppressions, entry, ids, scopes};
+use super::batch::PendingEntry;
+use super::remove::{EntrySelector, RemovalReason, removal_cutoff};
+use super::target::{Target, internal_registry, name_or_default, shard_for, writable_registry};
+use super::{Bulk, BulkRemoval, Error, ItemError, Outcome, Suppressions, entry, ids, scopes};
 use crate::telemetry;
 
-/// Most items of one request.
-pub const MAX_BULK: usize = 10_000;
+/// The maximum number of items in one request.
+pub const MAX_BULK_ITEMS: usize = 10_000;
 
-/// Numbers that are removed at once.
-const REMOVALS_AT_ONCE: usize = 32;
+const MAX_CONCURRENT_REMOVALS: usize = 32;
 
-/// What became of a bulk.
+/// The result of a bulk write.
 #[derive(Clone, Debug)]
-pub struct BulkAnswer {
-    /// Names the request.
-    pub request: RequestId,
-    /// One for each item, in their order.
-    pub items: Vec<BulkItem>,
+pub struct BulkWriteResult {
+    /// The ID that makes a retry idempotent.
+    pub request_id: RequestId,
+    /// One result per item, in request order.
+    pub items: Vec<BulkItemResult>,
     /// Warnings about the scopes of added entries.
     pub notes: BTreeSet<Diagnostic>,
 }
 
-/// What became of one item.
+/// The result for one item of a bulk write.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BulkItem {
-    /// In one word.
+pub struct BulkItemResult {
+    /// Whether the item was applied.
     pub outcome: Outcome,
-    /// The entry, if one was to be added.
+    /// The ID of the opt-out or exemption. `None` for opt-out removals and malformed items.
     pub id: Option<RequestId>,
-    /// The number, if it is one.
+    /// The phone number. `None` if the item is malformed.
     pub number: Option<PhoneNumber>,
-    /// Entries removed.
+    /// How many entries were removed.
     pub removed: u64,
-    /// Entries that stand because they are newer than the request.
+    /// How many entries were kept because they are newer than the request.
     pub kept: u64,
-    /// Exemptions of the number that the entry ended.
+    /// How many of the number's exemptions the opt-out revoked.
     pub exemptions_ended: u64,
 }
 
-// === impl BulkItem ===
+// === impl BulkItemResult ===
 
-impl BulkItem {
-    /// An item of which nothing more is known than this.
-    pub fn new(outcome: Outcome, id: Option<RequestId>, number: Option<PhoneNumber>) -> BulkItem {
-        BulkItem { outcome, id, number, removed: 0, kept: 0, exemptions_ended: 0 }
+impl BulkItemResult {
+    /// Creates a result with all counts at 0.
+    pub fn new(outcome: Outcome, id: Option<RequestId>, number: Option<PhoneNumber>) -> BulkItemResult {
+        BulkItemResult { outcome, id, number, removed: 0, kept: 0, exemptions_ended: 0 }
     }
 
-    fn malformed(why: &Invalid) -> BulkItem {
-        BulkItem::new(Outcome::Refused(why.diagnostic()), None, None)
+    fn malformed(error: &InvalidField) -> BulkItemResult {
+        BulkItemResult::new(Outcome::Rejected(error.diagnostic()), None, None)
     }
 }
 
 // === impl Suppressions ===
 
 impl Suppressions {
-    /// Lists many numbers.
-    pub async fn add_bulk(&self, tenant: TenantId, bulk: Bulk) -> Result<BulkAnswer, Error> {
-        let deadline = Instant::now() + self.limit;
-        let request = entry::request_id(&bulk.request_id)?;
+    /// Adds opt-outs for many numbers.
+    pub async fn add_bulk(&self, tenant: TenantId, bulk: Bulk) -> Result<BulkWriteResult, Error> {
+        let deadline = Instant::now() + self.timeout;
+        let request_id = entry::request_id_or_new(&bulk.request_id)?;
         check_count("items", bulk.items.len())?;
-        let names: BTreeSet<String> = bulk.items.iter().map(|item| named(&item.registry).to_owned()).collect();
+        let names: BTreeSet<String> =
+            bulk.items.iter().map(|item| name_or_default(&item.registry).to_owned()).collect();
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
-        let known = self.catalog(&names).await?;
-        // That is no fault of an item: the client must retry.
-        if names.iter().any(|name| matches!(open(&known, tenant, name), Err(Error::Restoring))) {
+        let snapshot = self.await_registries(&names).await?;
+        // A restore in progress is not an item's error. Fail the whole request, so that the client retries.
+        if names.iter().any(|name| matches!(writable_registry(&snapshot, tenant, name), Err(Error::Restoring))) {
             return Err(Error::Restoring);
         }
 
         let (now, mut notes) = (now_ms(), BTreeSet::new());
-        let mut answers = Vec::with_capacity(bulk.items.len());
-        let (mut items, mut faults) = (Vec::with_capacity(bulk.items.len()), Vec::new());
+        let mut results = Vec::with_capacity(bulk.items.len());
+        let (mut items, mut errors) = (Vec::with_capacity(bulk.items.len()), Vec::new());
         for (position, addition) in bulk.items.into_iter().enumerate() {
-            let read = || -> Result<command::Addition, Invalid> {
+            let parse = || -> Result<command::Addition, InvalidField> {
                 if !addition.request_id.is_empty() {
-                    return Err(Invalid::new("request_id", "must not be set on an item; set it on the bulk request"));
+                    return Err(InvalidField::new(
+                        "request_id",
+                        "must not be set on an item; set it on the bulk request",
+                    ));
                 }
-                let registry = open(&known, tenant, named(&addition.registry));
-                let registry = registry.map_err(|why| Invalid::new("registry", why.to_string()))?.id;
+                let registry = writable_registry(&snapshot, tenant, name_or_default(&addition.registry));
+                let registry = registry.map_err(|error| InvalidField::new("registry", error.to_string()))?.id;
                 let (number, suppression) =
-                    entry::read(addition, ids::of_item(tenant, request, position), tenant, now)?;
+                    entry::parse_addition(addition, ids::for_item(tenant, request_id, position), tenant, now)?;
                 Ok(command::Addition { number, registry, suppression })
             };
-            match read() {
+            match parse() {
                 Ok(mut addition) => {
-                    notes.extend(scopes::settle(&known.catalog, &mut addition.suppression));
+                    notes.extend(scopes::normalize(&snapshot.catalog, &mut addition.suppression));
                     let (id, number) = (addition.suppression.id, addition.number);
-                    answers.push(BulkItem::new(Outcome::Unknown, Some(id), Some(number)));
-                    items.push(Item { at: position as u64, addition });
+                    results.push(BulkItemResult::new(Outcome::Unknown, Some(id), Some(number)));
+                    items.push(PendingEntry { position: position as u64, addition });
                 }
-                Err(why) => {
-                    answers.push(BulkItem::malformed(&why));
-                    faults.push(Fault { position, why });
+                Err(error) => {
+                    results.push(BulkItemResult::malformed(&error));
+                    errors.push(ItemError { position, error });
                 }
             }
         }
-        if !faults.is_empty() && !bulk.partial {
-            return Err(Error::Malformed(faults));
+        if !errors.is_empty() && !bulk.partial {
+            return Err(Error::Malformed(errors));
         }
-        notes.extend(self.date_note(items.iter().any(|item| item.addition.suppression.requested_ms.is_some())).await);
-        let written = self.write_items(tenant, request, items, deadline).await;
-        let place = |at: u64| usize::try_from(at).expect("a position");
-        for (at, outcome) in written.outcomes {
-            answers[place(at)].outcome = outcome;
+        notes
+            .extend(self.date_warning(items.iter().any(|item| item.addition.suppression.requested_ms.is_some())).await);
+        let summary = self.write_items(tenant, request_id, items, deadline).await;
+        let index = |position: u64| usize::try_from(position).expect("a position");
+        for (position, outcome) in summary.outcomes {
+            results[index(position)].outcome = outcome;
         }
-        for (at, ended) in written.exemptions_ended {
-            answers[place(at)].exemptions_ended = ended;
+        for (position, ended) in summary.exemptions_ended {
+            results[index(position)].exemptions_ended = ended;
         }
-        let answer = BulkAnswer { request, items: answers, notes };
-        answer.account("add");
-        self.counting.suppressions(tenant, answer.acknowledged(), 0);
-        Ok(answer)
+        let result = BulkWriteResult { request_id, items: results, notes };
+        result.record_outcomes("add");
+        self.counters.add_suppressions(tenant, result.acknowledged(), 0);
+        Ok(result)
     }
 
     /// Removes the entries of many numbers.
-    pub async fn remove_bulk(&self, tenant: TenantId, bulk: BulkRemoval) -> Result<BulkAnswer, Error> {
-        let deadline = Instant::now() + self.limit;
-        let why = Why::new(bulk.reason, bulk.removed_by)?;
-        let request = entry::request_id(&bulk.request_id)?;
-        let which = Which::Until(
-            bounded(&bulk.request_id, request, now_ms(), self.cluster.known().catalog.restored.as_ref())?,
-            scopes::of_removal(&self.cluster.known().catalog, tenant, &bulk.scope)?,
+    pub async fn remove_bulk(&self, tenant: TenantId, bulk: BulkRemoval) -> Result<BulkWriteResult, Error> {
+        let deadline = Instant::now() + self.timeout;
+        let reason = RemovalReason::new(bulk.reason, bulk.removed_by)?;
+        let request_id = entry::request_id_or_new(&bulk.request_id)?;
+        let selector = EntrySelector::AddedUntil(
+            removal_cutoff(&bulk.request_id, request_id, now_ms(), self.cluster.snapshot().catalog.restored.as_ref())?,
+            scopes::removal_filter(&self.cluster.snapshot().catalog, tenant, &bulk.scope)?,
         );
         check_count("phone_numbers", bulk.phone_numbers.len())?;
-        let name = named(&bulk.registry);
-        let known = self.catalog(&[name]).await?;
-        let registry = live(&known, tenant, name)?;
+        let name = name_or_default(&bulk.registry);
+        let snapshot = self.await_registries(&[name]).await?;
+        let registry = internal_registry(&snapshot, tenant, name)?;
 
-        let numbers: Vec<_> = bulk.phone_numbers.iter().map(|text| entry::number(text)).collect();
+        let numbers: Vec<_> = bulk.phone_numbers.iter().map(|text| entry::parse_number(text)).collect();
         check_items(&numbers, bulk.partial)?;
         let removals = numbers.into_iter().enumerate().map(|(position, number)| {
             let target = number.map(|number| Target {
                 number,
                 registry: registry.id,
                 registry_name: registry.name.clone(),
-                shard: shard(&known, number),
-                request: ids::of_item(tenant, request, position),
+                shard: shard_for(&snapshot, number),
+                request_id: ids::for_item(tenant, request_id, position),
                 deadline,
             });
-            let (which, why) = (which.clone(), &why);
+            let (selector, reason) = (selector.clone(), &reason);
             async move {
                 match target {
-                    Ok(target) => self.remove_item(tenant, &target, which, why).await,
-                    Err(why) => BulkItem::malformed(&why),
+                    Ok(target) => self.remove_item(tenant, &target, selector, reason).await,
+                    Err(reason) => BulkItemResult::malformed(&reason),
                 }
             }
         });
-        let items = futures::stream::iter(removals).buffered(REMOVALS_AT_ONCE).collect().await;
-        let answer = BulkAnswer { request, items, notes: BTreeSet::new() };
-        answer.account("remove");
-        self.counting.suppressions(tenant, 0, answer.items.iter().map(|item| item.removed).sum());
-        Ok(answer)
+        let items = futures::stream::iter(removals).buffered(MAX_CONCURRENT_REMOVALS).collect().await;
+        let result = BulkWriteResult { request_id, items, notes: BTreeSet::new() };
+        result.record_outcomes("remove");
+        self.counters.add_suppressions(tenant, 0, result.items.iter().map(|item| item.removed).sum());
+        Ok(result)
     }
 
-    /// Fails unless removals from this registry and scope are possible, whatever their numbers.
+    /// Validates the registry and scope for a file of removals, independently of any phone number.
     pub(crate) async fn validate_removal(&self, tenant: TenantId, registry: &str, scope: &str) -> Result<(), Error> {
-        let known = self.catalog(&[named(registry)]).await?;
-        scopes::of_removal(&known.catalog, tenant, scope)?;
-        live(&known, tenant, named(registry)).map(drop)
+        let snapshot = self.await_registries(&[name_or_default(registry)]).await?;
+        scopes::removal_filter(&snapshot.catalog, tenant, scope)?;
+        internal_registry(&snapshot, tenant, name_or_default(registry)).map(drop)
     }
 
-    async fn remove_item(&self, tenant: TenantId, target: &Target, which: Which, why: &Why) -> BulkItem {
-        let done = if Instant::now() < target.deadline {
-            self.release(tenant, target, which, why).await
+    async fn remove_item(
+        &self,
+        tenant: TenantId,
+        target: &Target,
+        selector: EntrySelector,
+        reason: &RemovalReason,
+    ) -> BulkItemResult {
+        let result = if Instant::now() < target.deadline {
+            self.remove_entries(tenant, target, selector, reason).await
         } else {
-            Err(Error::NotDone { why: "timed out before the write started".into(), request_id: target.request })
+            Err(Error::NotApplied {
+                reason: "timed out before the write started".into(),
+                request_id: target.request_id,
+            })
         };
         let number = Some(target.number);
-        let item = |outcome| BulkItem::new(outcome, None, number);
-        match done {
-            Ok(done) => BulkItem { removed: done.removed, kept: done.kept, ..item(Outcome::Acknowledged) },
-            Err(Error::NotDone { why, .. }) => item(Outcome::NotDone(why)),
-            Err(Error::Unknown { .. } | Error::Unexpected) => item(Outcome::Unknown),
-            Err(why) => item(Outcome::Refused(why.diagnostic())),
+        let item = |outcome| BulkItemResult::new(outcome, None, number);
+        match result {
+            Ok(result) => BulkItemResult { removed: result.removed, kept: result.kept, ..item(Outcome::Acknowledged) },
+            Err(Error::NotApplied { reason, .. }) => item(Outcome::NotApplied(reason)),
+            Err(Error::OutcomeUnknown { .. } | Error::Unexpected) => item(Outcome::Unknown),
+            Err(reason) => item(Outcome::Rejected(reason.diagnostic())),
         }
     }
 }
 
-// === impl BulkAnswer ===
+// === impl BulkWriteResult ===
 
-impl BulkAnswer {
-    /// How many items were done.
+impl BulkWriteResult {
+    /// Returns how many items were acknowledged.
     pub fn acknowledged(&self) -> u64 {
         self.items.iter().filter(|item| item.outcome == Outcome::Acknowledged).count() as u64
     }
 
     /// Counts the outcomes in metrics and the log.
-    fn account(&self, op: &'static str) {
-        let mut not_done = 0_u64;
+    fn record_outcomes(&self, op: &'static str) {
+        let mut unacknowledged = 0_u64;
         for item in &self.items {
-            let word = match item.outcome {
+            let label = match item.outcome {
                 Outcome::Acknowledged => "done",
-                Outcome::Refused(_) => "refused",
-                Outcome::NotDone(_) => "unavailable",
+                Outcome::Rejected(_) => "refused",
+                Outcome::NotApplied(_) => "unavailable",
                 Outcome::Unknown => "unknown",
             };
-            not_done += u64::from(item.outcome != Outcome::Acknowledged);
-            telemetry::suppression(op, word);
+            unacknowledged += u64::from(item.outcome != Outcome::Acknowledged);
+            telemetry::count_suppression(op, label);
         }
-        tracing::info!(op, write = %self.request, items = self.items.len(), not_done, "bulk opt-out request finished");
+        tracing::info!(op, write = %self.request_id, items = self.items.len(), not_done = unacknowledged, "bulk opt-out request finished");
     }
 }
 
-/// Refuses a bulk with malformed items, unless it is to be done in part.
-pub fn check_items<T>(items: &[Result<T, Invalid>], partial: bool) -> Result<(), Error> {
-    let fault = |(position, read): (usize, &Result<T, Invalid>)| {
-        read.as_ref().err().map(|why| Fault { position, why: why.clone() })
+/// Fails if any item is malformed, unless `partial` is set.
+pub fn check_items<T>(items: &[Result<T, InvalidField>], partial: bool) -> Result<(), Error> {
+    let to_error = |(position, parsed): (usize, &Result<T, InvalidField>)| {
+        parsed.as_ref().err().map(|error| ItemError { position, error: error.clone() })
     };
-    let faults: Vec<Fault> = items.iter().enumerate().filter_map(fault).collect();
-    if faults.is_empty() || partial { Ok(()) } else { Err(Error::Malformed(faults)) }
+    let errors: Vec<ItemError> = items.iter().enumerate().filter_map(to_error).collect();
+    if errors.is_empty() || partial { Ok(()) } else { Err(Error::Malformed(errors)) }
 }
 
-/// Refuses a bulk of none or too many items.
-pub fn check_count(field: &'static str, count: usize) -> Result<(), Invalid> {
-    if (1..=MAX_BULK).contains(&count) {
+/// Fails unless a request has 1 to [`MAX_BULK_ITEMS`] items.
+pub fn check_count(field: &'static str, count: usize) -> Result<(), InvalidField> {
+    if (1..=MAX_BULK_ITEMS).contains(&count) {
         return Ok(());
     }
-    Err(Invalid::new(field, format!("must have 1 to {MAX_BULK} items")))
+    Err(InvalidField::new(field, format!("must have 1 to {MAX_BULK_ITEMS} items")))
 }

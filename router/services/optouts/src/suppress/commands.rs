@@ -1,5 +1,7 @@
-//! The items of a bulk as commands to their shards. Each shard has a queue of its own, so one that does not answer keeps no item of
-//! another out. It may delay them: each of its commands holds the [room](super::room) for up to a second.
+//! Splits the items of a bulk request into per-shard commands and sends them.
+//!
+//! Each shard has its own queue, so an unresponsive shard does not block the items of other shards. It can delay them,
+//! because each of its commands holds [`BulkLimiter`] permits for up to 1 second.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -8,16 +10,18 @@ use dnc_core::ids::ShardId;
 use futures::{StreamExt, stream};
 use tokio::time::Instant;
 
-use super::room::BulkRoom;
+use super::bulk_limiter::BulkLimiter;
 
-/// Shards that a bulk writes to at a time. Where so many do not answer, the items of those behind them are not begun.
-const SHARDS_AT_ONCE: usize = 64;
-/// Its commands that wait for a shard or are under way.
-const COMMANDS_AT_ONCE: usize = 4;
+/// The number of shards that one request writes to concurrently. If this many are unresponsive, the writes to the
+/// remaining shards never start.
+const MAX_CONCURRENT_SHARDS: usize = 64;
+/// The number of a request's commands that may be waiting or in flight for one shard.
+const MAX_COMMANDS_PER_SHARD: usize = 4;
 
-/// Has `write` send all items, a command at a time as the room lets it. What came of each command, in no order.
+/// Groups `items` into commands and calls `write` for each, as `limiter` allows. Returns the results in no particular
+/// order.
 pub async fn write_all<T, F: Future>(
-    room: &BulkRoom,
+    limiter: &BulkLimiter,
     items: Vec<T>,
     deadline: Instant,
     shard_of: impl Fn(&T) -> ShardId,
@@ -30,22 +34,22 @@ pub async fn write_all<T, F: Future>(
     }
     let (size_of, write) = (&size_of, &write);
     let shards = stream::iter(queues).map(|(shard, mut queue)| {
-        // Cut as late as can be: how long a command may be changes while a bulk is written.
-        let commands = std::iter::from_fn(move || next(&mut queue, room.command_max(deadline), size_of));
-        let writes = stream::iter(commands).map(move |batch| room.write(batch.len(), deadline, write(shard, batch)));
-        writes.buffer_unordered(COMMANDS_AT_ONCE).collect::<Vec<_>>()
+        // Build each batch lazily, because the maximum command size can change while the request is being written.
+        let commands = std::iter::from_fn(move || next_batch(&mut queue, limiter.max_batch_len(deadline), size_of));
+        let writes = stream::iter(commands).map(move |batch| limiter.write(batch.len(), deadline, write(shard, batch)));
+        writes.buffer_unordered(MAX_COMMANDS_PER_SHARD).collect::<Vec<_>>()
     });
-    shards.buffer_unordered(SHARDS_AT_ONCE).concat().await
+    shards.buffer_unordered(MAX_CONCURRENT_SHARDS).concat().await
 }
 
-/// The items of the next command: `most` of them, or as many as fit into a log entry.
-fn next<T>(queue: &mut VecDeque<T>, most: usize, size_of: impl Fn(&T) -> usize) -> Option<Vec<T>> {
+/// Takes the next command's items: up to `max_items`, or as many as fit in a Raft log entry, but at least 1.
+fn next_batch<T>(queue: &mut VecDeque<T>, max_items: usize, size_of: impl Fn(&T) -> usize) -> Option<Vec<T>> {
     let mut bytes = 0;
     let fits = |item: &&T| {
         bytes += size_of(item);
         bytes <= MAX_RUN_BYTES
     };
-    let count = queue.iter().take(most).take_while(fits).count().max(1);
+    let count = queue.iter().take(max_items).take_while(fits).count().max(1);
     (!queue.is_empty()).then(|| queue.drain(..count).collect())
 }
 
@@ -57,25 +61,26 @@ mod tests {
 
     use super::*;
 
-    /// How many of 8,000 items over 16 shards are written in five seconds, just after a single write.
-    async fn in_time(latency: impl Fn(ShardId) -> Duration) -> usize {
-        let (room, deadline) = (BulkRoom::default(), Instant::now() + Duration::from_secs(5));
-        room.single();
+    /// Returns how many of 8,000 items across 16 shards are written within 5 seconds, right after a single-number
+    /// write.
+    async fn written_by_deadline(latency: impl Fn(ShardId) -> Duration) -> usize {
+        let (limiter, deadline) = (BulkLimiter::default(), Instant::now() + Duration::from_secs(5));
+        limiter.record_single_write();
         let write = |shard, batch: Vec<u32>| {
             let latency = latency(shard);
             async move { timeout_at(deadline, sleep(latency)).await.map_or(0, |()| batch.len()) }
         };
-        write_all(&room, (0..8_000).collect(), deadline, |item| ShardId(item % 16), |_| 1, write).await.iter().sum()
+        write_all(&limiter, (0..8_000).collect(), deadline, |item| ShardId(item % 16), |_| 1, write).await.iter().sum()
     }
 
     #[tokio::test(start_paused = true)]
-    async fn shards_that_do_not_answer_keep_no_item_of_the_others_out() {
+    async fn unresponsive_shards_do_not_block_other_shards() {
         let latency = |shard: ShardId| Duration::from_millis(if shard.0 < 6 { 60_000 } else { 5 });
-        assert_eq!(in_time(latency).await, 5_000);
+        assert_eq!(written_by_deadline(latency).await, 5_000);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn slow_shards_take_all_items_in_time_beside_single_writes() {
-        assert_eq!(in_time(|_| Duration::from_millis(600)).await, 8_000);
+    async fn slow_shards_meet_the_deadline_while_throttled() {
+        assert_eq!(written_by_deadline(|_| Duration::from_millis(600)).await, 8_000);
     }
 }

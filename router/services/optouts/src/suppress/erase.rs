@@ -1,114 +1,118 @@
-//! What was said of a person, erased. What ended when stays, and with it what keeps the number from being called.
+//! Erases the personal data stored for a phone number. The timestamps of past opt-outs and exemptions remain, as does
+//! the data needed to keep the number from being called.
+//!
+//! The response lists each kind of retained data with one of the explanations below.
 
-use dnc_cluster::decide;
-use dnc_core::catalog::{Change, Refusal};
+use dnc_cluster::commit;
+use dnc_core::catalog::{CatalogRejection, Change};
 use dnc_core::command::{ShardCommand, ShardReply};
-use dnc_core::erasure::{self, Erased};
+use dnc_core::erasure::{self, ErasureCounts};
 use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
-use dnc_core::verdict::{CallScope, Cause, Judgement, Verdict};
+use dnc_core::verdict::{CallScope, Cause, Evaluation, Verdict};
 use dnc_proto::v1;
 use tokio::time::Instant;
 
-use super::target::shard;
-use super::{Erasure, Error, Suppressions, entry, new_request, outcome_of};
+use super::target::shard_for;
+use super::{Erasure, Error, Suppressions, entry, new_request_id, outcome_label};
 use crate::telemetry;
 
-const OPT_OUT: &str = "an active opt-out keeps the number from being called; only its timestamps, scope and origin \
+const OPT_OUT_NOTE: &str = "an active opt-out keeps the number from being called; only its timestamps, scope and origin \
     (consumer or company) remain";
-const EXEMPTION: &str =
+const EXEMPTION_NOTE: &str =
     "an active exemption allows calls to the number, so you must keep its proof; revoke it, then erase again";
-const PAST: &str = "only the timestamps of removed opt-outs and ended exemptions remain, so that an older purchase or \
+const HISTORY_NOTE: &str = "only the timestamps of removed opt-outs and ended exemptions remain, so that an older purchase or \
     a retried request cannot reinstate them";
-const UNKNOWN_LISTS: &str =
+const UNKNOWN_LISTS_NOTE: &str =
     "not all lists could be checked in time; repeat the request as a dry run to see which lists contain the number";
-const LIST: &str = "the list contains only the number, and no other personal data; the number stays until the list's \
+const LIST_NOTE: &str = "the list contains only the number, and no other personal data; the number stays until the list's \
     source removes it";
-const RULE: &str = "a pattern that matches the number";
-const AUDIT: &str = "audit records of checks, changes and calls are evidence, kept under the tenant's retention \
+const RULE_NOTE: &str = "a pattern that matches the number";
+const AUDIT_NOTE: &str = "audit records of checks, changes and calls are evidence, kept under the tenant's retention \
     policy; `dnc audit erase` removes them";
-const BACKUP: &str = "existing backups keep the data until they are deleted; a restore erases it again if the location has the change log";
-const DISK: &str = "deleted data stays on disk until the nodes next compact their logs and files";
+const BACKUP_NOTE: &str = "existing backups keep the data until they are deleted; a restore erases it again if the location has the change log";
+const DISK_NOTE: &str = "deleted data stays on disk until the nodes next compact their logs and files";
 
 // === impl Suppressions ===
 
 impl Suppressions {
-    /// Erases what a tenant keeps of a person, or tells what that would be.
-    pub async fn erase(&self, tenant: TenantId, asked: Erasure) -> Result<v1::EraseNumberResponse, Error> {
-        let outcome = self.try_erase(tenant, asked).await;
-        telemetry::suppression("erase", outcome_of(&outcome));
-        outcome
+    /// Erases a tenant's personal data for one number. A dry run only reports the effect.
+    pub async fn erase(&self, tenant: TenantId, erasure: Erasure) -> Result<v1::EraseNumberResponse, Error> {
+        let result = self.try_erase(tenant, erasure).await;
+        telemetry::count_suppression("erase", outcome_label(&result));
+        result
     }
 
-    async fn try_erase(&self, tenant: TenantId, asked: Erasure) -> Result<v1::EraseNumberResponse, Error> {
-        let deadline = Instant::now() + self.limit;
-        let number = entry::number(&asked.phone_number)?;
-        let known = self.catalog(&[]).await?;
-        let (now, needed) = (known.catalog.level, erasure::LEVEL);
-        if now < needed {
-            return Err(Error::Early(Refusal::LevelTooLow { now, needed }));
+    async fn try_erase(&self, tenant: TenantId, erasure: Erasure) -> Result<v1::EraseNumberResponse, Error> {
+        let deadline = Instant::now() + self.timeout;
+        let number = entry::parse_number(&erasure.phone_number)?;
+        let snapshot = self.await_registries(&[]).await?;
+        let (level, needed) = (snapshot.catalog.level, erasure::LEVEL);
+        if level < needed {
+            return Err(Error::LevelTooLow(CatalogRejection::LevelTooLow { now: level, needed }));
         }
-        // Read through the meta group's log, so that a router with an outdated catalog cannot miss a hold.
-        let (_, known) = decide::propose(&self.cluster, &Change::Read, deadline).await.map_err(Error::HoldUnknown)?;
-        if known.catalog.tenants.get(&tenant).is_some_and(|tenant| tenant.audit.hold.is_some()) {
-            return Err(Error::Held);
+        // Read through the meta group's log, so that a router with an outdated catalog cannot miss a legal hold.
+        let (_, snapshot) =
+            commit::propose(&self.cluster, &Change::Read, deadline).await.map_err(Error::HoldCheckFailed)?;
+        if snapshot.catalog.tenants.get(&tenant).is_some_and(|tenant| tenant.audit.hold.is_some()) {
+            return Err(Error::LegalHold);
         }
-        let request = new_request();
-        let command = ShardCommand::Erase { number, tenant, dry_run: asked.dry_run };
-        let erased = match self.write_to(shard(&known, number), request, &command, deadline).await {
+        let request_id = new_request_id();
+        let command = ShardCommand::Erase { number, tenant, dry_run: erasure.dry_run };
+        let erased = match self.write_to(shard_for(&snapshot, number), request_id, &command, deadline).await {
             Ok(ShardReply::Erased(erased)) => erased,
             Ok(_) => return Err(Error::Unexpected),
-            Err(Error::Unknown { .. }) => return Err(Error::Unconfirmed),
-            Err(why) => return Err(why),
+            Err(Error::OutcomeUnknown { .. }) => return Err(Error::Unconfirmed),
+            Err(error) => return Err(error),
         };
-        if !asked.dry_run {
-            tracing::info!(number = self.name_in_logs(number), write = %request, "number erased");
+        if !erasure.dry_run {
+            tracing::info!(number = self.pseudonym(number), write = %request_id, "number erased");
         }
-        let checked = self.cluster.check(&[number], &CallScope::tenant(tenant), "", deadline).await;
-        let judged = checked.judgements.get(0).map(|judged| judged.judgement().clone());
-        Ok(shown(number, asked.dry_run, &erased, judged.as_ref(), known.catalog.audit.log.is_some()))
+        let results = self.cluster.check(&[number], &CallScope::tenant(tenant), "", deadline).await;
+        let evaluation = results.evaluations.get(0).map(|evaluation| evaluation.evaluation().clone());
+        Ok(erase_response(number, erasure.dry_run, &erased, evaluation.as_ref(), snapshot.catalog.audit.log.is_some()))
     }
 }
 
-fn shown(
+fn erase_response(
     number: PhoneNumber,
     dry_run: bool,
-    erased: &Erased,
-    judged: Option<&Judgement>,
+    erased: &ErasureCounts,
+    evaluation: Option<&Evaluation>,
     is_audited: bool,
 ) -> v1::EraseNumberResponse {
-    let rest = |kind: &str, count, name: &str, why: &str| v1::ErasureRest {
+    let retained_item = |kind: &str, count, name: &str, note: &str| v1::ErasureRest {
         kind: kind.into(),
         count,
         name: name.into(),
-        why: why.into(),
+        why: note.into(),
     };
-    let counted = [
-        ("opt_out", erased.standing_opt_outs, OPT_OUT),
-        ("exemption", erased.standing_exemptions, EXEMPTION),
-        ("past", erased.past, PAST),
+    let counts = [
+        ("opt_out", erased.standing_opt_outs, OPT_OUT_NOTE),
+        ("exemption", erased.standing_exemptions, EXEMPTION_NOTE),
+        ("past", erased.past, HISTORY_NOTE),
     ];
-    let counted = counted.into_iter().filter(|(_, count, _)| *count > 0);
-    let mut rests: Vec<_> = counted.map(|(kind, count, why)| rest(kind, count, "", why)).collect();
-    let evidence = judged.map(|judged| judged.evidence.as_slice()).unwrap_or_default();
-    // Nothing is said of any list where the shard did not answer.
-    if judged.is_none_or(|judged| judged.verdict == Verdict::Unknown(Cause::Unavailable)) {
-        rests.push(rest("list", 0, "", UNKNOWN_LISTS));
+    let counts = counts.into_iter().filter(|(_, count, _)| *count > 0);
+    let mut retained: Vec<_> = counts.map(|(kind, count, note)| retained_item(kind, count, "", note)).collect();
+    let evidence = evaluation.map(|evaluation| evaluation.evidence.as_slice()).unwrap_or_default();
+    // If the shard did not respond, it is unknown which lists contain the number.
+    if evaluation.is_none_or(|evaluation| evaluation.verdict == Verdict::Unknown(Cause::Unavailable)) {
+        retained.push(retained_item("list", 0, "", UNKNOWN_LISTS_NOTE));
     }
-    for one in evidence.iter().filter(|one| one.listed && one.suppression.is_none()) {
-        rests.push(match &one.rule {
-            Some((id, _)) => rest("rule", 1, &id.to_string(), RULE),
-            None => rest("list", 1, &one.registry, LIST),
+    for item in evidence.iter().filter(|item| item.listed && item.suppression.is_none()) {
+        retained.push(match &item.rule {
+            Some((id, _)) => retained_item("rule", 1, &id.to_string(), RULE_NOTE),
+            None => retained_item("list", 1, &item.registry, LIST_NOTE),
         });
     }
-    rests.extend(is_audited.then(|| rest("audit", 0, "", AUDIT)));
-    rests.extend([rest("backup", 0, "", BACKUP), rest("disk", 0, "", DISK)]);
+    retained.extend(is_audited.then(|| retained_item("audit", 0, "", AUDIT_NOTE)));
+    retained.extend([retained_item("backup", 0, "", BACKUP_NOTE), retained_item("disk", 0, "", DISK_NOTE)]);
     v1::EraseNumberResponse {
         phone_number: number.to_string(),
         dry_run,
         opt_outs: erased.opt_outs,
         removed_opt_outs: erased.removed_opt_outs,
         ended_exemptions: erased.ended_exemptions,
-        rests,
+        rests: retained,
     }
 }

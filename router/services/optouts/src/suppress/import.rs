@@ -1,226 +1,236 @@
-//! An export taken in again: entries keep their ids, their times and all else, so that the same
-//! text comes out again.
+//! Imports an opt-out export. Entries keep their IDs, timestamps and all other fields, so exporting them again produces
+//! the same text.
 //!
-//! The text is written as it comes, some thousand entries at a time. A line that cannot be read
-//! ends it; what came before stays, for more opt-outs than there should be do no harm, and the
-//! whole text can be sent again: an entry that is there is recognised by its id.
+//! Entries are written as they arrive, several thousand at a time. An invalid line stops the import without a rollback,
+//! because extra opt-outs do no harm. The whole file can be sent again, since existing entries are recognized by ID.
 
 use std::collections::HashMap;
 use std::time::Duration;
 
 use dnc_clock::now_ms;
 use dnc_core::command;
-use dnc_core::failure::Invalid;
+use dnc_core::failure::InvalidField;
 use dnc_core::ids::{RegistryId, TenantId};
 use dnc_proto::v1::RefusedLine;
 use futures::{Stream, StreamExt};
 use prost::bytes::Bytes;
 use tokio::time::{Instant, timeout};
 
-use super::batch::{Item, Outcome};
-use super::records::{Records, TooLong};
-use super::target::{named, open};
-use super::{Error, Format, Imported, Reader, Suppressions, new_request, text};
+use super::batch::{Outcome, PendingEntry};
+use super::records::{RecordSplitter, RecordTooLongError};
+use super::target::{name_or_default, writable_registry};
+use super::{Error, ExportReader, Format, ImportSummary, Suppressions, export_format, new_request_id};
 use crate::telemetry;
 
-/// Most bytes in one piece of the text.
-pub const MAX_PIECE: usize = 1 << 20;
-/// Most bytes of one import.
-const MAX_BYTES: u64 = 16 << 30;
-/// Entries that are written together, and their bytes. Each of 16 shards gets one command that is nearly full.
-const ROUND: usize = 7_000;
-const ROUND_BYTES: usize = 8 << 20;
-/// How long the sender may be silent.
-const IDLE: Duration = Duration::from_secs(60);
-/// How long writing one round may take: elections pass in it.
-const PATIENCE: Duration = Duration::from_secs(30);
-/// How long an import may take in all.
-const LIMIT: Duration = Duration::from_secs(4 * 3_600);
-/// Refused lines that are told; more are only counted.
-const MAX_TOLD: usize = 100;
+/// The maximum size of one uploaded chunk.
+pub const MAX_CHUNK_BYTES: usize = 1 << 20;
+const MAX_IMPORT_BYTES: u64 = 16 << 30;
+/// Pending entries are flushed at this count or size. With 16 shards, each gets one nearly full command.
+const FLUSH_ENTRIES: usize = 7_000;
+const FLUSH_BYTES: usize = 8 << 20;
+/// How long to wait for the client's next chunk.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The time limit for one flush, long enough to outlast leader elections.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(30);
+/// The time limit for a whole import.
+const IMPORT_TIMEOUT: Duration = Duration::from_secs(4 * 3_600);
+/// The maximum number of rejected lines listed in the response. The rest are only counted.
+const MAX_REPORTED_LINES: usize = 100;
 
-/// An import under way.
-struct Run<'a> {
-    rooms: &'a Suppressions,
+/// The state of an import in progress.
+struct ImportJob<'a> {
+    service: &'a Suppressions,
     tenant: TenantId,
-    reader: Reader,
-    /// Takes all entries, if one is named.
+    reader: ExportReader,
+    /// The registry that receives all entries. If empty, each entry specifies its own.
     registry: &'a str,
     registries: HashMap<String, RegistryId>,
-    items: Vec<Item>,
-    bytes: usize,
-    so_far: Imported,
+    pending: Vec<PendingEntry>,
+    pending_bytes: usize,
+    summary: ImportSummary,
 }
 
 // === impl Suppressions ===
 
 impl Suppressions {
-    /// Takes in what was exported, into this registry or, if none is named, each entry into its own.
+    /// Imports an export into `registry`. If that is empty, each entry goes to the registry that it specifies.
     pub async fn import(
         &self,
         tenant: TenantId,
         format: Format,
         registry: &str,
-        pieces: impl Stream<Item = Result<Bytes, Error>> + Send,
-    ) -> Result<Imported, Error> {
+        chunks: impl Stream<Item = Result<Bytes, Error>> + Send,
+    ) -> Result<ImportSummary, Error> {
         let _slot = self.stream_slot(tenant)?;
         let names: &[&str] = if registry.is_empty() { &[] } else { &[registry] };
-        let known = self.catalog(names).await?;
+        let snapshot = self.await_registries(names).await?;
         for name in names {
-            open(&known, tenant, name)?;
+            writable_registry(&snapshot, tenant, name)?;
         }
-        let run = Run {
-            rooms: self,
+        let job = ImportJob {
+            service: self,
             tenant,
-            reader: Reader::new(format),
+            reader: ExportReader::new(format),
             registry,
             registries: HashMap::new(),
-            items: Vec::new(),
-            bytes: 0,
-            so_far: Imported::default(),
+            pending: Vec::new(),
+            pending_bytes: 0,
+            summary: ImportSummary::default(),
         };
-        let done = run.all(format, pieces).await;
-        match &done {
-            Ok(done) => {
-                tracing::info!(entries = done.entries, added = done.added, refused = done.refused, "opt-outs imported");
-                telemetry::suppression("import", "done");
-                self.counting.suppressions(tenant, done.added, 0);
+        let result = job.run(format, chunks).await;
+        match &result {
+            Ok(result) => {
+                tracing::info!(
+                    entries = result.entries,
+                    added = result.added,
+                    refused = result.refused,
+                    "opt-outs imported"
+                );
+                telemetry::count_suppression("import", "done");
+                self.counters.add_suppressions(tenant, result.added, 0);
             }
-            Err(_) => telemetry::suppression("import", "failed"),
+            Err(_) => telemetry::count_suppression("import", "failed"),
         }
-        done
+        result
     }
 }
 
-// === impl Run ===
+// === impl ImportJob ===
 
-impl Run<'_> {
-    async fn all(
+impl ImportJob<'_> {
+    async fn run(
         mut self,
         format: Format,
-        pieces: impl Stream<Item = Result<Bytes, Error>> + Send,
-    ) -> Result<Imported, Error> {
+        chunks: impl Stream<Item = Result<Bytes, Error>> + Send,
+    ) -> Result<ImportSummary, Error> {
         let started = Instant::now();
-        let mut pieces = std::pin::pin!(pieces);
-        let mut records = Records::new(format);
+        let mut chunks = std::pin::pin!(chunks);
+        let mut records = RecordSplitter::new(format);
         let mut bytes = 0;
         loop {
-            let piece =
-                timeout(IDLE, pieces.next()).await.map_err(|_| self.stopped("no data was received for 60 seconds"))?;
-            let Some(piece) = piece else {
+            let chunk = timeout(IDLE_TIMEOUT, chunks.next())
+                .await
+                .map_err(|_| self.stop_error("no data was received for 60 seconds"))?;
+            let Some(chunk) = chunk else {
                 break;
             };
-            let piece = piece?;
-            bytes += piece.len() as u64;
-            if bytes > MAX_BYTES {
-                return Err(self.stopped("the import exceeds the limit of 16 GiB"));
+            let chunk = chunk?;
+            bytes += chunk.len() as u64;
+            if bytes > MAX_IMPORT_BYTES {
+                return Err(self.stop_error("the import exceeds the limit of 16 GiB"));
             }
-            if started.elapsed() > LIMIT {
-                return Err(self.stopped("the time limit was exceeded"));
+            if started.elapsed() > IMPORT_TIMEOUT {
+                return Err(self.stop_error("the time limit was exceeded"));
             }
-            records.push(&piece);
+            records.push(&chunk);
             loop {
                 match records.next_record() {
-                    Ok(Some((line, record))) => self.take(line, record).await?,
+                    Ok(Some((line, record))) => self.push_record(line, record).await?,
                     Ok(None) => break,
-                    Err(TooLong { line }) => return Err(self.bad(line, "the line is too long")),
+                    Err(RecordTooLongError { line }) => return Err(self.line_error(line, "the line is too long")),
                 }
             }
         }
-        if let Some((line, record)) = records.rest() {
-            self.take(line, record).await?;
+        if let Some((line, record)) = records.remainder() {
+            self.push_record(line, record).await?;
         }
-        self.write().await?;
-        Ok(self.so_far)
+        self.flush().await?;
+        Ok(self.summary)
     }
 
-    /// Reads a record, and writes those before it if they are enough.
-    async fn take(&mut self, line: u64, record: &[u8]) -> Result<(), Error> {
-        let Some(shown) = self.reader.read(record).map_err(|why| self.bad(line, why))? else {
+    /// Parses and queues a record, and flushes the queue if it is full.
+    async fn push_record(&mut self, line: u64, record: &[u8]) -> Result<(), Error> {
+        let Some(message) = self.reader.read(record).map_err(|error| self.line_error(line, error))? else {
             return Ok(());
         };
-        let registry = if self.registry.is_empty() { named(&shown.registry) } else { self.registry }.to_owned();
+        let registry =
+            if self.registry.is_empty() { name_or_default(&message.registry) } else { self.registry }.to_owned();
         let now = now_ms();
-        let (number, suppression) = text::entry(shown, self.tenant, now).map_err(|why| self.invalid(line, &why))?;
-        let registry = self.registry_of(line, registry).await?;
-        self.so_far.entries += 1;
-        if suppression.expires_ms.is_some_and(|end| end <= now) {
-            self.so_far.ended += 1;
+        let (number, suppression) = export_format::parse_for_import(message, self.tenant, now)
+            .map_err(|error| self.field_error(line, &error))?;
+        let registry = self.resolve_registry(line, registry).await?;
+        self.summary.entries += 1;
+        if suppression.expires_ms.is_some_and(|expiry_ms| expiry_ms <= now) {
+            self.summary.ended += 1;
             return Ok(());
         }
-        self.bytes += suppression.size();
-        self.items.push(Item { at: line, addition: command::Addition { number, registry, suppression } });
-        if self.items.len() >= ROUND || self.bytes >= ROUND_BYTES {
-            self.write().await?;
+        self.pending_bytes += suppression.size();
+        self.pending
+            .push(PendingEntry { position: line, addition: command::Addition { number, registry, suppression } });
+        if self.pending.len() >= FLUSH_ENTRIES || self.pending_bytes >= FLUSH_BYTES {
+            self.flush().await?;
         }
         Ok(())
     }
 
-    async fn registry_of(&mut self, line: u64, name: String) -> Result<RegistryId, Error> {
+    async fn resolve_registry(&mut self, line: u64, name: String) -> Result<RegistryId, Error> {
         if let Some(id) = self.registries.get(&name) {
             return Ok(*id);
         }
-        let known = self.rooms.catalog(&[&name]).await.map_err(|why| self.stopped(why.to_string()))?;
-        let found = open(&known, self.tenant, &name).map(|registry| registry.id);
-        let id = found.map_err(|why| self.bad(line, format!("registry: {why}")))?;
+        let snapshot =
+            self.service.await_registries(&[&name]).await.map_err(|error| self.stop_error(error.to_string()))?;
+        let result = writable_registry(&snapshot, self.tenant, &name).map(|registry| registry.id);
+        let id = result.map_err(|error| self.line_error(line, format!("registry: {error}")))?;
         self.registries.insert(name, id);
         Ok(id)
     }
 
-    /// Writes what was read.
-    async fn write(&mut self) -> Result<(), Error> {
-        let items = std::mem::take(&mut self.items);
-        self.bytes = 0;
+    /// Writes the pending entries to their shards.
+    async fn flush(&mut self) -> Result<(), Error> {
+        let items = std::mem::take(&mut self.pending);
+        self.pending_bytes = 0;
         if items.is_empty() {
             return Ok(());
         }
         let has_date = items.iter().any(|item| item.addition.suppression.requested_ms.is_some());
-        if self.rooms.date_note(has_date).await.is_some() {
-            return Err(self.stopped("the export has request dates, which need a cluster whose upgrade is finalized"));
+        if self.service.date_warning(has_date).await.is_some() {
+            return Err(
+                self.stop_error("the export has request dates, which need a cluster whose upgrade is finalized")
+            );
         }
-        // A request of its own each time: the same text that is sent again after a removal is no repetition.
-        let request = new_request();
-        let written = self.rooms.write_items(self.tenant, request, items, Instant::now() + PATIENCE).await;
-        let mut open = 0_u64;
+        // Use a new request ID each time: importing the same file again after a removal must not count as a retry.
+        let request_id = new_request_id();
+        let written = self.service.write_items(self.tenant, request_id, items, Instant::now() + FLUSH_TIMEOUT).await;
+        let mut unconfirmed = 0_u64;
         let mut acknowledged = 0;
-        let mut refused = Vec::new();
+        let mut rejected = Vec::new();
         for (line, outcome) in written.outcomes {
             match outcome {
                 Outcome::Acknowledged => acknowledged += 1,
-                Outcome::Refused(why) => refused.push((line, why)),
-                Outcome::NotDone(_) | Outcome::Unknown => open += 1,
+                Outcome::Rejected(error) => rejected.push((line, error)),
+                Outcome::NotApplied(_) | Outcome::Unknown => unconfirmed += 1,
             }
         }
-        refused.sort_unstable();
-        let done = &mut self.so_far;
-        done.added += written.added;
-        done.unchanged += acknowledged - written.added.min(acknowledged);
-        done.refused += refused.len() as u64;
-        let room = MAX_TOLD - done.refused_lines.len();
-        done.refused_lines.extend(refused.into_iter().take(room).map(|(line, error)| RefusedLine {
+        rejected.sort_unstable();
+        let summary = &mut self.summary;
+        summary.added += written.added;
+        summary.unchanged += acknowledged - written.added.min(acknowledged);
+        summary.refused += rejected.len() as u64;
+        let capacity = MAX_REPORTED_LINES - summary.refused_lines.len();
+        summary.refused_lines.extend(rejected.into_iter().take(capacity).map(|(line, error)| RefusedLine {
             line,
             error: error.message,
             reason: error.code,
         }));
-        if open > 0 {
-            return Err(self.stopped(format!("{open} entries were not confirmed in time")));
+        if unconfirmed > 0 {
+            return Err(self.stop_error(format!("{unconfirmed} entries were not confirmed in time")));
         }
         Ok(())
     }
 
-    fn done(&self) -> u64 {
-        self.so_far.added + self.so_far.unchanged
+    fn imported_count(&self) -> u64 {
+        self.summary.added + self.summary.unchanged
     }
 
-    fn stopped(&self, why: impl Into<String>) -> Error {
-        Error::Stopped { why: why.into(), done: self.done() }
+    fn stop_error(&self, reason: impl Into<String>) -> Error {
+        Error::ImportStopped { reason: reason.into(), imported: self.imported_count() }
     }
 
-    fn bad(&self, line: u64, detail: impl Into<String>) -> Error {
-        Error::BadLine { line, detail: detail.into(), done: self.done() }
+    fn line_error(&self, line: u64, detail: impl Into<String>) -> Error {
+        Error::BadLine { line, detail: detail.into(), imported: self.imported_count() }
     }
 
-    fn invalid(&self, line: u64, why: &Invalid) -> Error {
-        self.bad(line, why.to_string())
+    fn field_error(&self, line: u64, error: &InvalidField) -> Error {
+        self.line_error(line, error.to_string())
     }
 }

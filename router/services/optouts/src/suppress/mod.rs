@@ -1,38 +1,37 @@
-//! Opt-outs: numbers into live registries, out of them, and found again.
+//! Adds, removes and searches opt-outs (called suppressions in the API), the entries of internal DNC registries.
 //!
-//! An answer here means that the write is on a majority of the number's shard: from then on no
-//! check answers CLEAR against an addition. When it is not known whether a write was done, the
-//! error says so and gives the request id; repeating the request with it cannot do it twice.
-//! Everything here belongs to one tenant: it writes, sees and removes its own entries only, and a
-//! registry of another tenant does not exist for it.
+//! A successful response means that the write is on a quorum of the number's shard, so no later check returns CLEAR in
+//! spite of the opt-out. If the outcome of a write is unknown, the error includes the request ID, and a retry with that
+//! ID is idempotent. Every operation is scoped to one tenant, which can access only its own entries. Another tenant's
+//! registry appears not to exist.
 //!
-//! Start at `add` for one number, at `bulk` for many. `entry` is what callers write, parsed;
-//! `remove` says what a removal takes, `erase` what is left of a person. `search` and `export` read through `walk`, which puts the
-//! shards' answers in order, `search` a `page` at a time; `import` takes an export in again.
+//! Start at `add` for one number, or `bulk` for many. `entry` parses request fields, `remove` selects the entries to
+//! remove, and `erase` deletes personal data. `search` (one `page` at a time) and `export` read through `merge`, which
+//! merges the shards' results in order. `import` loads an export.
 
 mod add;
 pub mod batch;
 pub mod bulk;
+mod bulk_limiter;
 pub(crate) mod commands;
 mod cursor;
+pub mod details;
 mod entry;
 mod erase;
 mod error;
 mod export;
+mod export_format;
 pub mod ids;
 mod import;
-pub mod limits;
+mod merge;
 pub mod page;
 pub mod prefix;
 mod records;
 mod remove;
-mod room;
 mod scopes;
 mod search;
 mod target;
-mod text;
 mod verify;
-mod walk;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,85 +43,88 @@ use dnc_cluster::counting::CheckCounters;
 use dnc_cluster::shares::{Account, Permit, Shares};
 
 pub use self::batch::Outcome;
-pub use self::bulk::{BulkAnswer, BulkItem};
-pub use self::entry::{ends, number, request_id, scope, shown, shown_removal, shown_scope, shown_time, time};
-pub(crate) use self::entry::{read as read_addition, requested};
-pub use self::error::{Error, Fault};
-pub use self::import::MAX_PIECE;
-pub use self::records::Records;
-pub use self::room::BulkRoom;
-pub use self::text::{Format, Reader, read as read_entry};
-// What callers ask, by the names that it has here.
+pub use self::bulk::{BulkItemResult, BulkWriteResult};
+pub use self::bulk_limiter::BulkLimiter;
+pub use self::entry::{
+    entry_to_proto, format_scope, format_time, parse_expiry, parse_number, parse_scope, parse_time, removal_to_proto,
+    request_id_or_new,
+};
+pub(crate) use self::entry::{parse_addition as read_addition, parse_requested_at};
+pub use self::error::{Error, ItemError};
+pub use self::export_format::{ExportReader, Format, parse_entry as read_entry};
+pub use self::import::MAX_CHUNK_BYTES;
+pub use self::records::RecordSplitter;
+// Short aliases for the API messages.
 pub use dnc_proto::v1::{
     AddSuppressionRequest as Addition, BulkAddSuppressionsRequest as Bulk,
     BulkRemoveSuppressionsRequest as BulkRemoval, EraseNumberRequest as Erasure,
-    ImportSuppressionsResponse as Imported, RemoveSuppressionRequest as Removal, SearchSuppressionsRequest as Question,
-    SearchSuppressionsResponse as Page, VerifySuppressionRequest as Verification,
+    ImportSuppressionsResponse as ImportSummary, RemoveSuppressionRequest as Removal,
+    SearchSuppressionsRequest as SearchRequest, SearchSuppressionsResponse as Page,
+    VerifySuppressionRequest as Verification,
 };
 
-/// The registry that is meant where none is named.
+/// The registry used when a request specifies none.
 pub const DEFAULT_REGISTRY: &str = "internal";
 
-/// How long to wait for a registry that another router may have made a moment ago.
+/// How long to wait for a registry that another router may have just created.
 const REGISTRY_WAIT: Duration = Duration::from_millis(300);
 
-/// Exports and imports at a time.
-const STREAMS_AT_ONCE: usize = 8;
+/// The maximum number of concurrent exports and imports.
+const MAX_STREAMS: usize = 8;
 
 /// Adds, removes and finds opt-outs.
 #[derive(Clone)]
 pub struct Suppressions {
     cluster: SharedCluster,
-    /// Time for one request.
-    limit: Duration,
-    /// Places for exports and imports.
+    /// The time limit for each request.
+    timeout: Duration,
+    /// Concurrency slots for exports and imports, shared among the tenants.
     streams: Arc<Shares>,
-    room: BulkRoom,
-    counting: CheckCounters,
+    limiter: BulkLimiter,
+    counters: CheckCounters,
 }
 
 // === impl Suppressions ===
 
 impl Suppressions {
-    /// Writes to this cluster; each request has this long.
-    pub fn new(cluster: SharedCluster, limit: Duration) -> Self {
-        let streams = Shares::new(STREAMS_AT_ONCE);
-        Self { cluster, limit, streams, room: BulkRoom::default(), counting: CheckCounters::default() }
+    /// Creates the service. `timeout` limits each request.
+    pub fn new(cluster: SharedCluster, timeout: Duration) -> Self {
+        let streams = Shares::new(MAX_STREAMS);
+        Self { cluster, timeout, streams, limiter: BulkLimiter::default(), counters: CheckCounters::default() }
     }
 
-    /// The same for a request that has so long.
-    pub fn within(&self, limit: Duration) -> Self {
-        Self { limit, ..self.clone() }
+    /// Returns a handle to the same service with a different request timeout.
+    pub fn with_timeout(&self, timeout: Duration) -> Self {
+        Self { timeout, ..self.clone() }
     }
 
-    /// Counts what is added and removed for the reports. A request that is repeated counts again.
-    pub fn counted_by(self, counting: CheckCounters) -> Self {
-        Self { counting, ..self }
+    /// Sets the counters that track additions and removals for reports. A retried request is counted again.
+    pub fn with_counters(self, counters: CheckCounters) -> Self {
+        Self { counters, ..self }
     }
 
-    pub(crate) fn room(&self) -> &BulkRoom {
-        &self.room
+    pub(crate) fn limiter(&self) -> &BulkLimiter {
+        &self.limiter
     }
 
-    /// A place for an export or import.
+    /// Acquires a concurrency slot for an export or import, without waiting.
     fn stream_slot(&self, tenant: TenantId) -> Result<Permit, Error> {
         self.streams
-            .take(Account::Tenant(tenant), 1, &self.cluster.known().catalog)
-            .map_err(|_| Error::Busy(STREAMS_AT_ONCE))
+            .try_acquire(Account::Tenant(tenant), 1, &self.cluster.snapshot().catalog)
+            .map_err(|_| Error::Busy(MAX_STREAMS))
     }
 }
 
-fn outcome_of<T>(outcome: &Result<T, Error>) -> &'static str {
-    match outcome {
+fn outcome_label<T>(result: &Result<T, Error>) -> &'static str {
+    match result {
         Ok(_) => "done",
-        Err(Error::Unknown { .. } | Error::Unconfirmed) => "unknown",
-        Err(Error::NotDone { .. } | Error::NotReady) => "unavailable",
+        Err(Error::OutcomeUnknown { .. } | Error::Unconfirmed) => "unknown",
+        Err(Error::NotApplied { .. } | Error::NotReady) => "unavailable",
         Err(_) => "refused",
     }
 }
 
-/// A new request's id.
-fn new_request() -> RequestId {
+fn new_request_id() -> RequestId {
     RequestId(uuid::Uuid::now_v7().as_u128())
 }
 

@@ -1,47 +1,47 @@
-//! Numbers that begin alike, as ranges of E.164 digits.
+//! Converts a phone number prefix to ranges of E.164 numbers, represented as integers.
 
-use dnc_core::failure::Invalid;
+use dnc_core::failure::InvalidField;
 
-/// Fewest digits of a prefix.
-const MIN_DIGITS: usize = 3;
-/// Digits of the shortest and of the longest number outside North America, and of all numbers in it.
-const SHORTEST: u32 = 7;
-const LONGEST: u32 = 15;
-const NORTH_AMERICAN: u32 = 11;
+const MIN_PREFIX_DIGITS: usize = 3;
+/// Number lengths in digits, including the country code. All North American (NANP) numbers have the same length.
+const MIN_NUMBER_DIGITS: u32 = 7;
+const MAX_NUMBER_DIGITS: u32 = 15;
+const NANP_DIGITS: u32 = 11;
 
 /// A range of numbers, both ends inclusive.
 pub type Range = (u64, u64);
 
-/// The ranges of the numbers that begin so, ascending. Numbers of other lengths are other ranges.
-pub fn ranges(prefix: &str) -> Result<Vec<Range>, Invalid> {
-    let bad = |detail: &str| Invalid::new("prefix", detail);
+/// Returns the ranges of numbers that start with `prefix`, in ascending order: one range per possible number length.
+pub fn ranges(prefix: &str) -> Result<Vec<Range>, InvalidField> {
+    let invalid = |detail: &str| InvalidField::new("prefix", detail);
     let (international, digits) = match prefix.strip_prefix('+') {
         Some(digits) => (true, digits),
         None => (false, prefix),
     };
     if !digits.bytes().all(|b| b.is_ascii_digit()) {
-        return Err(bad("must be digits, with an optional leading plus sign"));
+        return Err(invalid("must be digits, with an optional leading plus sign"));
     }
-    if digits.len() < MIN_DIGITS {
-        return Err(bad("must have at least 3 digits"));
+    if digits.len() < MIN_PREFIX_DIGITS {
+        return Err(invalid("must have at least 3 digits"));
     }
     let digits = match digits.as_bytes()[0] {
-        b'0' => return Err(bad("must not start with 0")),
-        // Without a plus sign and a leading 1, it is an area code and what follows it.
+        b'0' => return Err(invalid("must not start with 0")),
+        // A prefix with neither a plus sign nor a leading 1 starts with a North American area code.
         first if !international && first != b'1' => format!("1{digits}"),
         _ => digits.to_owned(),
     };
-    let lengths = if digits.starts_with('1') { NORTH_AMERICAN..=NORTH_AMERICAN } else { SHORTEST..=LONGEST };
-    let given = u32::try_from(digits.len()).unwrap_or(u32::MAX);
-    if given > *lengths.end() {
-        return Err(bad("has more digits than a phone number"));
+    let lengths =
+        if digits.starts_with('1') { NANP_DIGITS..=NANP_DIGITS } else { MIN_NUMBER_DIGITS..=MAX_NUMBER_DIGITS };
+    let prefix_len = u32::try_from(digits.len()).unwrap_or(u32::MAX);
+    if prefix_len > *lengths.end() {
+        return Err(invalid("has more digits than a phone number"));
     }
-    let value: u64 = digits.parse().map_err(|_| bad("has more digits than a phone number"))?;
+    let value: u64 = digits.parse().map_err(|_| invalid("has more digits than a phone number"))?;
     let range = |length: u32| {
-        let step = 10_u64.pow(length - given);
+        let step = 10_u64.pow(length - prefix_len);
         (value * step, value * step + (step - 1))
     };
-    Ok(lengths.filter(|length| *length >= given).map(range).collect())
+    Ok(lengths.filter(|length| *length >= prefix_len).map(range).collect())
 }
 
 #[cfg(test)]
@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn elsewhere_each_length_of_number_is_a_range_of_its_own() {
+    fn international_prefix_has_one_range_per_length() {
         let ranges = ranges("+442").expect("a prefix");
         assert_eq!(ranges.len(), 9);
         assert_eq!(ranges[0], (4_420_000, 4_429_999));
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_prefix_is_refused() {
+    fn invalid_prefix_is_rejected() {
         for bad in
             ["", "+", "12", "20", "+44", "0201", "20a", "201-555", "120155501001", "20155501001", "+4412345678901234"]
         {

@@ -1,36 +1,37 @@
 //! Applies a tenant's declared brands and campaigns to the scopes of new opt-outs and of removals.
 
 use dnc_core::catalog::Catalog;
-use dnc_core::failure::Invalid;
+use dnc_core::failure::InvalidField;
 use dnc_core::ids::TenantId;
 use dnc_core::suppression::{Origin, Scope, Suppression};
 use dnc_diagnostic::{Diagnostic, reason};
 
-use super::remove::Of;
+use super::remove::ScopeFilter;
 
-const WIDENED: &str = "the scope's name is a placeholder or is not one of the tenant's declared names, so the opt-out applies to all \
+const WIDENED_WARNING: &str = "the scope's name is a placeholder or is not one of the tenant's declared names, so the opt-out applies to all \
     brands and campaigns";
-const CAMPAIGN_ONLY: &str = "this consumer's opt-out applies to one campaign only, but FCC rules apply an opt-out to all marketing calls; \
+const CAMPAIGN_ONLY_WARNING: &str = "this consumer's opt-out applies to one campaign only, but FCC rules apply an opt-out to all marketing calls; \
  omit the scope, or set the tenant to apply opt-outs across campaigns";
 
 /// Widens a scope with an unrecognized name to the whole tenant. Returns a warning if the scope needs one.
-pub fn settle(catalog: &Catalog, entry: &mut Suppression) -> Option<Diagnostic> {
+pub fn normalize(catalog: &Catalog, entry: &mut Suppression) -> Option<Diagnostic> {
     let options = &catalog.tenants.get(&entry.tenant)?.options;
     if !options.recognizes(&entry.scope) {
         entry.scope = Scope::Tenant;
-        return Some(reason!("scope_widened").message(WIDENED));
+        return Some(reason!("scope_widened").message(WIDENED_WARNING));
     }
     let is_narrow = matches!(entry.scope, Scope::Campaign(_)) && entry.origin == Origin::Consumer;
-    (is_narrow && !options.opt_outs_across_campaigns).then(|| reason!("campaign_only_opt_out").message(CAMPAIGN_ONLY))
+    (is_narrow && !options.opt_outs_across_campaigns)
+        .then(|| reason!("campaign_only_opt_out").message(CAMPAIGN_ONLY_WARNING))
 }
 
-/// The entries that a removal means. An unrecognized name is rejected, because it could be a typo of any name.
-pub fn of_removal(catalog: &Catalog, tenant: TenantId, scope: &str) -> Result<Of, Invalid> {
-    match (Of::read(scope)?, catalog.tenants.get(&tenant)) {
-        (Of::This(scope), Some(tenant)) if !tenant.options.recognizes(&scope) => Err(Invalid::new(
+/// Parses the scope of a removal. An unrecognized name is rejected, because it could be a typo of any declared name.
+pub fn removal_filter(catalog: &Catalog, tenant: TenantId, scope: &str) -> Result<ScopeFilter, InvalidField> {
+    match (ScopeFilter::parse(scope)?, catalog.tenants.get(&tenant)) {
+        (ScopeFilter::Exact(scope), Some(tenant)) if !tenant.options.recognizes(&scope) => Err(InvalidField::new(
             "scope",
             "its name is a placeholder or is not one of the tenant's declared names; correct it, or remove the entry by its id",
         ).with_code("placeholder_name")),
-        (of, _) => Ok(of),
+        (filter, _) => Ok(filter),
     }
 }

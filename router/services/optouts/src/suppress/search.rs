@@ -1,100 +1,109 @@
-//! Finds entries by what they say, through the shards' indexes, a page at a time.
+//! Paginated search of opt-outs by their fields, using the shards' indexes.
 
-use dnc_core::failure::{Invalid, MAX_ID_BYTES};
+use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::ids::{RegistryId, ShardId, TenantId};
-use dnc_core::query::{By, MAX_PAGE, Search};
-use dnc_core::suppression::MAX_TEXT;
+use dnc_core::query::{MAX_PAGE_SIZE, SearchIndex, SuppressionSearch};
+use dnc_core::suppression::MAX_TEXT_BYTES;
 use dnc_meta_client::CatalogSnapshot;
 
-use super::page::{PageRequest, shards_of};
-use super::target::live;
-use super::{Error, Page, Question, Suppressions, entry, prefix};
+use super::page::{PageRequest, shards_for_range};
+use super::target::internal_registry;
+use super::{Error, Page, SearchRequest, Suppressions, entry, prefix};
 
-/// The indexes that a question walks, one after the other.
-fn indexes(asked: &Question) -> Result<Vec<By>, Invalid> {
-    let given = [
-        !asked.number.is_empty(),
-        !asked.prefix.is_empty(),
-        !asked.reason.is_empty(),
-        !asked.added_by.is_empty(),
-        !asked.not_verified_since.is_empty(),
-        asked.removed,
+/// Validates the request's filters and returns the index ranges to scan, in order.
+fn index_ranges(request: &SearchRequest) -> Result<Vec<SearchIndex>, InvalidField> {
+    let is_set = [
+        !request.number.is_empty(),
+        !request.prefix.is_empty(),
+        !request.reason.is_empty(),
+        !request.added_by.is_empty(),
+        !request.not_verified_since.is_empty(),
+        request.removed,
     ];
-    if given.iter().filter(|given| **given).count() > 1 {
-        return Err(Invalid::new(
+    if is_set.iter().filter(|is_set| **is_set).count() > 1 {
+        return Err(InvalidField::new(
             "search",
             "specify at most one of number, prefix, reason, added_by, not_verified_since and removed",
         ));
     }
-    let timed = !asked.from.is_empty() || !asked.until.is_empty();
-    if timed && (given[0] || given[1] || given[4]) {
-        return Err(Invalid::new(
+    let has_time_range = !request.from.is_empty() || !request.until.is_empty();
+    if has_time_range && (is_set[0] || is_set[1] || is_set[4]) {
+        return Err(InvalidField::new(
             "from",
             "`from` and `until` cannot be combined with number, prefix or not_verified_since",
         )
         .with_code("conflicting_fields"));
     }
-    let from_ms = if asked.from.is_empty() { 0 } else { entry::time("from", &asked.from)? };
-    let until_ms = if asked.until.is_empty() { u64::MAX } else { entry::time("until", &asked.until)? };
+    let from_ms = if request.from.is_empty() { 0 } else { entry::parse_time("from", &request.from)? };
+    let until_ms = if request.until.is_empty() { u64::MAX } else { entry::parse_time("until", &request.until)? };
     if from_ms > until_ms {
-        return Err(Invalid::new("from", "must not be later than `until`"));
+        return Err(InvalidField::new("from", "must not be later than `until`"));
     }
-    let by = if !asked.number.is_empty() {
-        let number = entry::number(&asked.number).map_err(|why| Invalid::new("number", why.detail))?.to_u64();
-        By::Number { first: number, last: number }
-    } else if !asked.prefix.is_empty() {
-        let ranges = prefix::ranges(&asked.prefix)?;
-        return Ok(ranges.into_iter().map(|(first, last)| By::Number { first, last }).collect());
-    } else if !asked.reason.is_empty() {
-        Invalid::limit("reason", &asked.reason, MAX_TEXT)?;
-        By::Reason { reason: asked.reason.clone(), from_ms, until_ms }
-    } else if !asked.added_by.is_empty() {
-        Invalid::limit("added_by", &asked.added_by, MAX_ID_BYTES)?;
-        By::AddedBy { added_by: asked.added_by.clone(), from_ms, until_ms }
-    } else if !asked.not_verified_since.is_empty() {
-        By::NotVerifiedSince { since_ms: entry::time("not_verified_since", &asked.not_verified_since)? }
-    } else if asked.removed {
-        By::Removed { from_ms, until_ms }
-    } else if timed {
-        By::Added { from_ms, until_ms }
+    let index = if !request.number.is_empty() {
+        let number =
+            entry::parse_number(&request.number).map_err(|error| InvalidField::new("number", error.detail))?.to_u64();
+        SearchIndex::Number { first: number, last: number }
+    } else if !request.prefix.is_empty() {
+        let ranges = prefix::ranges(&request.prefix)?;
+        return Ok(ranges.into_iter().map(|(first, last)| SearchIndex::Number { first, last }).collect());
+    } else if !request.reason.is_empty() {
+        InvalidField::check_len("reason", &request.reason, MAX_TEXT_BYTES)?;
+        SearchIndex::Reason { reason: request.reason.clone(), from_ms, until_ms }
+    } else if !request.added_by.is_empty() {
+        InvalidField::check_len("added_by", &request.added_by, MAX_ID_BYTES)?;
+        SearchIndex::AddedBy { added_by: request.added_by.clone(), from_ms, until_ms }
+    } else if !request.not_verified_since.is_empty() {
+        SearchIndex::NotVerifiedSince {
+            since_ms: entry::parse_time("not_verified_since", &request.not_verified_since)?,
+        }
+    } else if request.removed {
+        SearchIndex::Removed { from_ms, until_ms }
+    } else if has_time_range {
+        SearchIndex::Added { from_ms, until_ms }
     } else {
-        By::Number { first: 0, last: u64::MAX }
+        SearchIndex::Number { first: 0, last: u64::MAX }
     };
-    Ok(vec![by])
+    Ok(vec![index])
 }
 
-/// The shards that can hold entries of an index.
-pub fn shards(by: &By, count: u32) -> Vec<ShardId> {
-    match by {
-        By::Number { first, last } => shards_of(*first, *last, count),
-        _ => (0..count).map(ShardId).collect(),
+/// Returns the shards that can contain entries in an index range.
+pub fn shards_for_index(index: &SearchIndex, shard_count: u32) -> Vec<ShardId> {
+    match index {
+        SearchIndex::Number { first, last } => shards_for_range(*first, *last, shard_count),
+        _ => (0..shard_count).map(ShardId).collect(),
     }
 }
 
-/// The name of a registry, of which entries can outlive what this router knows.
-pub fn name(known: &CatalogSnapshot, id: RegistryId) -> String {
-    known.catalog.registries.get(&id).map_or_else(|| format!("registry {id}"), |registry| registry.name.clone())
+/// Returns a registry's name, or a placeholder if an entry's registry is not in this router's catalog.
+pub fn registry_name(snapshot: &CatalogSnapshot, id: RegistryId) -> String {
+    snapshot.catalog.registries.get(&id).map_or_else(|| format!("registry {id}"), |registry| registry.name.clone())
 }
 
 // === impl Suppressions ===
 
 impl Suppressions {
-    /// A page of what is to be found.
-    pub async fn search(&self, tenant: TenantId, question: &Question) -> Result<Page, Error> {
-        let indexes = indexes(question)?;
-        let asked = PageRequest::new(question.limit, &question.cursor, self.limit)?;
-        let known = self.catalog(&[]).await?;
-        let registry = match question.registry.as_str() {
+    /// Returns one page of the tenant's opt-outs that match the request.
+    pub async fn search(&self, tenant: TenantId, request: &SearchRequest) -> Result<Page, Error> {
+        let indexes = index_ranges(request)?;
+        let page = PageRequest::new(request.limit, &request.cursor, self.timeout)?;
+        let snapshot = self.await_registries(&[]).await?;
+        let registry = match request.registry.as_str() {
             "" => None,
-            name => Some(live(&known, tenant, name)?.id),
+            name => Some(internal_registry(&snapshot, tenant, name)?.id),
         };
-        let count = known.catalog.shard_map.shards();
-        let search = |by: &By| Search { tenant, by: by.clone(), registry, after: None, limit: MAX_PAGE };
-        let searches = indexes.iter().map(|by| (search(by), shards(by, count))).collect();
-        let (found, cursor) = asked.find(&self.cluster, &(tenant, &indexes, registry), searches).await?;
-        let suppressions = found.into_iter().map(|entry| {
-            let registry = name(&known, entry.registry);
-            entry::shown(entry, &registry)
+        let shard_count = snapshot.catalog.shard_map.shards();
+        let search = |index: &SearchIndex| SuppressionSearch {
+            tenant,
+            by: index.clone(),
+            registry,
+            after: None,
+            limit: MAX_PAGE_SIZE,
+        };
+        let searches = indexes.iter().map(|index| (search(index), shards_for_index(index, shard_count))).collect();
+        let (entries, cursor) = page.fetch(&self.cluster, &(tenant, &indexes, registry), searches).await?;
+        let suppressions = entries.into_iter().map(|entry| {
+            let registry = registry_name(&snapshot, entry.registry);
+            entry::entry_to_proto(entry, &registry)
         });
         Ok(Page { suppressions: suppressions.collect(), cursor })
     }

@@ -1,8 +1,8 @@
-//! What a request is about: registries as the tenant may see them, shards, and the write itself.
+//! Resolves the registry and shard of an opt-out request, within the tenant's visibility, and sends single writes.
 
 use std::sync::Arc;
 
-use dnc_cluster::{WriteError, can_answer};
+use dnc_cluster::{WriteError, can_serve};
 use dnc_core::catalog::Catalog;
 use dnc_core::command::{ShardCommand, ShardReply};
 use dnc_core::ids::{RegistryId, RequestId, ShardId, TenantId};
@@ -15,102 +15,117 @@ use tracing::info;
 
 use super::{DEFAULT_REGISTRY, Error, REGISTRY_WAIT, Suppressions};
 
-/// One number of one registry.
+/// The resolved destination of a request for one number, with the request's ID and deadline.
 pub struct Target {
     pub number: PhoneNumber,
     pub registry: RegistryId,
     pub registry_name: String,
     pub shard: ShardId,
-    pub request: RequestId,
+    pub request_id: RequestId,
     pub deadline: Instant,
 }
 
-/// The name that is meant.
-pub fn named(registry: &str) -> &str {
+/// Returns `registry`, or the default registry's name if it is empty.
+pub fn name_or_default(registry: &str) -> &str {
     if registry.is_empty() { DEFAULT_REGISTRY } else { registry }
 }
 
-/// A live registry as this tenant sees it: another tenant's does not exist for it.
-pub fn live<'a>(known: &'a CatalogSnapshot, tenant: TenantId, name: &str) -> Result<&'a Registry, Error> {
-    let found = known.catalog.registry_named(name).filter(|found| found.owner.is_none_or(|owner| owner == tenant));
-    let found =
-        found.ok_or(if known.catalog.restoring.is_some() { Error::Restoring } else { Error::UnknownRegistry })?;
-    if found.kind.is_live() { Ok(found) } else { Err(Error::BulkRegistry(found.kind)) }
+/// Looks up an internal (opt-out) registry. Another tenant's registry is treated as nonexistent.
+pub fn internal_registry<'a>(
+    snapshot: &'a CatalogSnapshot,
+    tenant: TenantId,
+    name: &str,
+) -> Result<&'a Registry, Error> {
+    let registry =
+        snapshot.catalog.registry_named(name).filter(|registry| registry.owner.is_none_or(|owner| owner == tenant));
+    let registry =
+        registry.ok_or(if snapshot.catalog.restoring.is_some() { Error::Restoring } else { Error::UnknownRegistry })?;
+    if registry.kind.is_internal() { Ok(registry) } else { Err(Error::ImportedRegistry(registry.kind)) }
 }
 
-/// A registry that a running restore has staged. Its ID is final, so it can take opt-outs, which the restore merges with its own.
-fn staged<'a>(catalog: &'a Catalog, name: &str) -> Option<&'a Registry> {
+/// Looks up a registry that a running restore has staged. Its ID is final, so it can accept opt-outs, which the restore
+/// merges with its own.
+fn staged_registry<'a>(catalog: &'a Catalog, name: &str) -> Option<&'a Registry> {
     catalog.restoring.as_ref()?.registries.values().find(|registry| registry.name == name)
 }
 
-/// A live registry that takes entries, also during a restore.
-pub fn open<'a>(known: &'a CatalogSnapshot, tenant: TenantId, name: &str) -> Result<&'a Registry, Error> {
-    let is_usable = |found: &&Registry| found.kind.is_live() && found.owner.is_none_or(|owner| owner == tenant);
-    let found = staged(&known.catalog, name).filter(is_usable).map_or_else(|| live(known, tenant, name), Ok)?;
-    if found.retired {
-        return Err(Error::Closed("retired"));
+/// Looks up an internal registry that accepts new entries, including one staged by a restore.
+pub fn writable_registry<'a>(
+    snapshot: &'a CatalogSnapshot,
+    tenant: TenantId,
+    name: &str,
+) -> Result<&'a Registry, Error> {
+    let is_usable =
+        |registry: &&Registry| registry.kind.is_internal() && registry.owner.is_none_or(|owner| owner == tenant);
+    let registry = staged_registry(&snapshot.catalog, name)
+        .filter(is_usable)
+        .map_or_else(|| internal_registry(snapshot, tenant, name), Ok)?;
+    if registry.retired {
+        return Err(Error::RegistryInactive("retired"));
     }
-    if !found.settings.enabled {
-        return Err(Error::Closed("disabled"));
+    if !registry.settings.enabled {
+        return Err(Error::RegistryInactive("disabled"));
     }
-    Ok(found)
+    Ok(registry)
 }
 
-/// The shard of a number.
-pub fn shard(known: &CatalogSnapshot, number: PhoneNumber) -> ShardId {
-    ShardId(number.block().shard(known.catalog.shard_map.shards()))
+/// Returns the shard that stores `number`.
+pub fn shard_for(snapshot: &CatalogSnapshot, number: PhoneNumber) -> ShardId {
+    ShardId(number.block().shard(snapshot.catalog.shard_map.shards()))
 }
 
 // === impl Suppressions ===
 
 impl Suppressions {
-    /// A catalog with these registries, if there is one: another router may have made them a moment ago.
-    pub(super) async fn catalog(&self, names: &[&str]) -> Result<Arc<CatalogSnapshot>, Error> {
-        let has = |catalog: &Catalog, name| catalog.registry_named(name).or_else(|| staged(catalog, name)).is_some();
-        let all_there = |catalog: &Catalog| can_answer(catalog) && names.iter().all(|name| has(catalog, name));
-        let known = match self.cluster.wait_for(REGISTRY_WAIT, all_there).await {
-            Ok(known) => known,
-            Err(_) => self.cluster.known(),
+    /// Returns a catalog snapshot after waiting briefly for the registries in `names`, which another router may have
+    /// just created. They may still be missing from it.
+    pub(super) async fn await_registries(&self, names: &[&str]) -> Result<Arc<CatalogSnapshot>, Error> {
+        let has_registry =
+            |catalog: &Catalog, name| catalog.registry_named(name).or_else(|| staged_registry(catalog, name)).is_some();
+        let is_ready = |catalog: &Catalog| can_serve(catalog) && names.iter().all(|name| has_registry(catalog, name));
+        let snapshot = match self.cluster.wait_for(REGISTRY_WAIT, is_ready).await {
+            Ok(snapshot) => snapshot,
+            Err(_) => self.cluster.snapshot(),
         };
-        if can_answer(&known.catalog) { Ok(known) } else { Err(Error::NotReady) }
+        if can_serve(&snapshot.catalog) { Ok(snapshot) } else { Err(Error::NotReady) }
     }
 
-    /// Understands which entries of a number a request is about.
-    pub(super) async fn target(
+    /// Resolves the registry and shard for a request about a number's existing entries.
+    pub(super) async fn resolve_target(
         &self,
         tenant: TenantId,
         number: PhoneNumber,
         registry: &str,
-        request: RequestId,
+        request_id: RequestId,
     ) -> Result<Target, Error> {
-        self.target_by(live, tenant, number, registry, request).await
+        self.resolve_target_with(internal_registry, tenant, number, registry, request_id).await
     }
 
-    /// The same, with a rule for finding the registry.
-    pub(super) async fn target_by(
+    /// Like [`Self::resolve_target`], but looks up the registry with `find`.
+    pub(super) async fn resolve_target_with(
         &self,
         find: for<'a> fn(&'a CatalogSnapshot, TenantId, &str) -> Result<&'a Registry, Error>,
         tenant: TenantId,
         number: PhoneNumber,
         registry: &str,
-        request: RequestId,
+        request_id: RequestId,
     ) -> Result<Target, Error> {
-        let deadline = Instant::now() + self.limit;
-        let name = named(registry);
-        let known = self.catalog(&[name]).await?;
-        let found = find(&known, tenant, name)?;
+        let deadline = Instant::now() + self.timeout;
+        let name = name_or_default(registry);
+        let snapshot = self.await_registries(&[name]).await?;
+        let resolved = find(&snapshot, tenant, name)?;
         Ok(Target {
             number,
-            registry: found.id,
-            registry_name: found.name.clone(),
-            shard: shard(&known, number),
-            request,
+            registry: resolved.id,
+            registry_name: resolved.name.clone(),
+            shard: shard_for(&snapshot, number),
+            request_id,
             deadline,
         })
     }
 
     pub(super) async fn write(&self, target: &Target, command: &ShardCommand) -> Result<ShardReply, Error> {
-        self.write_to(target.shard, target.request, command, target.deadline).await
+        self.write_to(target.shard, target.request_id, command, target.deadline).await
     }
 
     pub(super) async fn write_to(
@@ -120,29 +135,29 @@ impl Suppressions {
         command: &ShardCommand,
         deadline: Instant,
     ) -> Result<ShardReply, Error> {
-        self.room.single();
+        self.limiter.record_single_write();
         match self.cluster.write(shard, command, deadline).await {
-            Ok(ShardReply::Refused(why)) => Err(Error::Refused(why)),
+            Ok(ShardReply::Refused(error)) => Err(Error::Rejected(error)),
             Ok(reply) => Ok(reply),
-            Err(why @ (WriteError::NoLeader(_) | WriteError::Held { .. } | WriteError::NotPlaced)) => {
-                Err(Error::NotDone { why: why.to_string(), request_id })
+            Err(error @ (WriteError::NoLeader(_) | WriteError::NotAccepting { .. } | WriteError::NotPlaced)) => {
+                Err(Error::NotApplied { reason: error.to_string(), request_id })
             }
-            Err(WriteError::Unknown(_) | WriteError::BadReply(_)) => Err(Error::Unknown { request_id }),
+            Err(WriteError::Unknown(_) | WriteError::BadReply(_)) => Err(Error::OutcomeUnknown { request_id }),
         }
     }
 
-    /// What logs call a number.
-    pub(super) fn name_in_logs(&self, number: PhoneNumber) -> Option<String> {
-        let known = self.cluster.known();
-        known.catalog.founding.as_ref().map(|founding| LogKey(founding.log_key).of(number))
+    /// Returns the keyed hash that identifies a number in logs.
+    pub(super) fn pseudonym(&self, number: PhoneNumber) -> Option<String> {
+        let snapshot = self.cluster.snapshot();
+        snapshot.catalog.bootstrap.as_ref().map(|config| LogKey(config.log_key).pseudonym(number))
     }
 
-    pub(super) fn log(&self, target: &Target, what: &'static str) {
+    pub(super) fn log(&self, target: &Target, event: &'static str) {
         info!(
-            number = self.name_in_logs(target.number),
+            number = self.pseudonym(target.number),
             registry = target.registry_name,
-            write = %target.request,
-            "{what}"
+            write = %target.request_id,
+            "{event}"
         );
     }
 }

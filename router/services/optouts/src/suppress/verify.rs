@@ -1,4 +1,4 @@
-//! Somebody made sure that a number's entries still hold.
+//! Records that a client has confirmed that a number's opt-outs are still valid.
 
 use dnc_clock::now_ms;
 use dnc_core::command::{ShardCommand, ShardReply};
@@ -6,29 +6,29 @@ use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
 use dnc_proto::v1;
 
-use super::{Error, Suppressions, Verification, entry, outcome_of};
+use super::{Error, Suppressions, Verification, entry, outcome_label};
 use crate::telemetry;
 
-/// What was verified.
+/// The result of marking a number's opt-outs as verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Verified {
-    /// How many entries.
+pub struct VerifyResult {
+    /// How many entries were marked.
     pub entries: u64,
-    /// The number.
+    /// The phone number from the request.
     pub number: PhoneNumber,
-    /// The registry.
+    /// The name of the registry.
     pub registry: String,
-    /// When, milliseconds since 1970.
+    /// The verification time, in Unix milliseconds.
     pub verified_ms: u64,
 }
 
-impl From<Verified> for v1::VerifySuppressionResponse {
-    fn from(verified: Verified) -> Self {
+impl From<VerifyResult> for v1::VerifySuppressionResponse {
+    fn from(verified: VerifyResult) -> Self {
         Self {
             verified: verified.entries,
             phone_number: verified.number.to_string(),
             registry: verified.registry,
-            last_verified_at: entry::shown_time(verified.verified_ms),
+            last_verified_at: entry::format_time(verified.verified_ms),
         }
     }
 }
@@ -36,30 +36,32 @@ impl From<Verified> for v1::VerifySuppressionResponse {
 // === impl Suppressions ===
 
 impl Suppressions {
-    /// Notes that the entries of a number were verified now.
-    pub async fn verify(&self, tenant: TenantId, verification: Verification) -> Result<Verified, Error> {
-        let outcome = self.try_verify(tenant, verification).await;
-        telemetry::suppression("verify", outcome_of(&outcome));
-        outcome
+    /// Sets the last-verified time of a number's entries to now.
+    pub async fn verify(&self, tenant: TenantId, verification: Verification) -> Result<VerifyResult, Error> {
+        let result = self.try_verify(tenant, verification).await;
+        telemetry::count_suppression("verify", outcome_label(&result));
+        result
     }
 
-    async fn try_verify(&self, tenant: TenantId, verification: Verification) -> Result<Verified, Error> {
-        let number = entry::number(&verification.phone_number)?;
-        let request = entry::request_id(&verification.request_id)?;
-        let may_be_repeated = !verification.request_id.is_empty();
-        let target = self.target(tenant, number, &verification.registry, request).await?;
+    async fn try_verify(&self, tenant: TenantId, verification: Verification) -> Result<VerifyResult, Error> {
+        let number = entry::parse_number(&verification.phone_number)?;
+        let request_id = entry::request_id_or_new(&verification.request_id)?;
+        let may_be_retry = !verification.request_id.is_empty();
+        let target = self.resolve_target(tenant, number, &verification.registry, request_id).await?;
         let mut verified_ms = now_ms();
-        let command = ShardCommand::Verify { request, number, registry: target.registry, tenant, verified_ms };
+        let command =
+            ShardCommand::Verify { request: request_id, number, registry: target.registry, tenant, verified_ms };
         let entries = match self.write(&target, &command).await? {
             ShardReply::Verified { entries } => entries,
             _ => return Err(Error::Unexpected),
         };
-        if may_be_repeated && entries > 0 {
-            // The first of these requests was earlier, and its time is what was noted.
-            let noted = self.entries(tenant, &target).await?.into_iter().map(|entry| entry.verified_ms).max();
-            verified_ms = noted.unwrap_or(verified_ms);
+        if may_be_retry && entries > 0 {
+            // If this is a retry, the shard stored the first attempt's time, so return that.
+            let stored_ms =
+                self.active_entries(tenant, &target).await?.into_iter().map(|entry| entry.verified_ms).max();
+            verified_ms = stored_ms.unwrap_or(verified_ms);
         }
         self.log(&target, "opt-outs verified");
-        Ok(Verified { entries, number, registry: target.registry_name, verified_ms })
+        Ok(VerifyResult { entries, number, registry: target.registry_name, verified_ms })
     }
 }

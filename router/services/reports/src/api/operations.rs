@@ -13,7 +13,7 @@ impl ReportsApi {
         tenant: TenantId,
         _: v1::GetCoverageRequest,
     ) -> Result<v1::TenantCoverage> {
-        Ok(coverage(&call.cluster.known().catalog, tenant, dnc_clock::today()))
+        Ok(coverage(&call.cluster.snapshot().catalog, tenant, dnc_clock::today()))
     }
 
     pub(crate) async fn get_activity(
@@ -26,7 +26,7 @@ impl ReportsApi {
     }
 
     pub(crate) async fn get_stats(&self, _: &Call, tenant: TenantId, request: v1::StatsRequest) -> Result<v1::Stats> {
-        Ok(self.reports.stats(ReportScope::asked(tenant, request.all_tenants)?).await?)
+        Ok(self.reports.stats(ReportScope::for_request(tenant, request.all_tenants)?).await?)
     }
 
     pub(crate) async fn get_filters(&self, _: &Call, _: v1::FiltersRequest) -> Result<v1::Filters> {

@@ -1,28 +1,28 @@
-//! Tenants and API keys as messages.
+//! Converts tenants and API keys to protobuf messages.
 
 use std::sync::Arc;
 
-use dnc_api::messages::{area_names, at, released_notes, tenant_name, undecided_note};
+use dnc_api::messages::{area_names, legacy_notes, millis_to_proto, tenant_name, undecided_note};
 use dnc_clock as clock;
 use dnc_core::access::KeyRecord;
 use dnc_core::catalog::Catalog;
-use dnc_core::tenant::{AreaSet, Holds, Tenant};
+use dnc_core::tenant::{AreaSet, Subscriptions, Tenant};
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
 
-use crate::keys::Created;
+use crate::keys::IssuedKey;
 
-/// All tenants.
+/// Converts all tenants in the catalog.
 pub fn tenants(catalog: &Catalog) -> v1::ListTenantsResponse {
     v1::ListTenantsResponse {
-        tenants: catalog.tenants.values().map(|found| tenant(catalog, found)).collect(),
+        tenants: catalog.tenants.values().map(|record| tenant(catalog, record)).collect(),
         revision: catalog.revision,
     }
 }
 
-/// A tenant, its registries by their names.
+/// Converts a tenant, resolving registry IDs to names.
 pub fn tenant(catalog: &Catalog, tenant: &Tenant) -> v1::Tenant {
-    let named = |registries: &std::collections::BTreeMap<_, AreaSet>| {
+    let registry_areas = |registries: &std::collections::BTreeMap<_, AreaSet>| {
         registries
             .iter()
             .map(|(id, areas)| {
@@ -43,13 +43,13 @@ pub fn tenant(catalog: &Catalog, tenant: &Tenant) -> v1::Tenant {
     v1::Tenant {
         id: tenant.id.0,
         name: tenant.name.clone(),
-        holds: Some(match &tenant.terms.holds {
-            Holds::Everything => v1::Holds { everything: true, registries: Vec::new() },
-            Holds::These(registries) => v1::Holds { everything: false, registries: named(registries) },
+        holds: Some(match &tenant.terms.subscriptions {
+            Subscriptions::Everything => v1::Holds { everything: true, registries: Vec::new() },
+            Subscriptions::These(registries) => v1::Holds { everything: false, registries: registry_areas(registries) },
         }),
         requires: Some(v1::Requires {
             federal: Some(tenant.terms.requires.federal),
-            registries: named(&tenant.terms.requires.registries),
+            registries: registry_areas(&tenant.terms.requires.registries),
         }),
         edition: tenant.edition,
         declines: tenant
@@ -59,7 +59,7 @@ pub fn tenant(catalog: &Catalog, tenant: &Tenant) -> v1::Tenant {
             .filter_map(|id| Some(catalog.registries.get(id)?.name.clone()))
             .collect(),
         suspended: tenant.options.suspended.clone().unwrap_or_default(),
-        notes: released_notes(&notes),
+        notes: legacy_notes(&notes),
         diagnostics: notes,
     }
 }
@@ -76,27 +76,27 @@ fn tenant_notes(catalog: &Catalog, tenant: &Tenant) -> Vec<Diagnostic> {
     undecided.map(|registry| undecided_note(tenant, registry)).chain(overdue).collect()
 }
 
-/// API keys of a catalog.
+/// Converts a list of API keys.
 pub fn keys(catalog: &Catalog, keys: &[Arc<KeyRecord>]) -> v1::ListKeysResponse {
-    v1::ListKeysResponse { keys: keys.iter().map(|found| key(catalog, found)).collect(), revision: catalog.revision }
+    v1::ListKeysResponse { keys: keys.iter().map(|record| key(catalog, record)).collect(), revision: catalog.revision }
 }
 
-/// An API key that was just made, and itself.
-pub fn created_key(made: &Created) -> v1::CreatedKey {
-    let secret = made.key.expose().to_owned();
+/// Converts a newly created API key, including its secret.
+pub fn created_key(created: &IssuedKey) -> v1::CreatedKey {
+    let secret = created.key.expose().to_owned();
     v1::CreatedKey {
-        key: Some(key(&made.known.catalog, &made.record)),
+        key: Some(key(&created.snapshot.catalog, &created.record)),
         secret,
-        notes: dnc_diagnostic::messages(&made.notes),
-        diagnostics: made.notes.clone(),
+        notes: dnc_diagnostic::messages(&created.notes),
+        diagnostics: created.notes.clone(),
     }
 }
 
-/// What is known of an API key.
+/// Converts an API key's metadata, without the secret.
 pub fn key(catalog: &Catalog, key: &KeyRecord) -> v1::ApiKey {
     let state = match key.revoked_ms {
         Some(_) => "revoked",
-        None if key.is_live(clock::now_ms()) => "live",
+        None if key.is_active(clock::now_ms()) => "live",
         None => "ended",
     };
     v1::ApiKey {
@@ -105,9 +105,9 @@ pub fn key(catalog: &Catalog, key: &KeyRecord) -> v1::ApiKey {
         tenant: key.tenant.map_or_else(String::new, |tenant| tenant_name(catalog, tenant)),
         role: key.role.as_str().into(),
         state: state.into(),
-        created_at: at(key.created_ms),
-        expires_at: key.expires_ms.and_then(at),
-        revoked_at: key.revoked_ms.and_then(at),
+        created_at: millis_to_proto(key.created_ms),
+        expires_at: key.expires_ms.and_then(millis_to_proto),
+        revoked_at: key.revoked_ms.and_then(millis_to_proto),
         numbers_per_s: key.numbers_per_s.unwrap_or_default(),
     }
 }

@@ -1,10 +1,10 @@
-//! Calling hours and consent.
+//! API handlers for the calling hours and consent policies.
 
 use dnc_api::{Call, Result};
 use dnc_core::ids::TenantId;
 use dnc_proto::v1;
 
-use crate::{Found, TenantsApi, policies};
+use crate::{TenantSnapshot, TenantsApi, policies};
 
 impl TenantsApi {
     pub(crate) async fn get_hours(
@@ -13,8 +13,8 @@ impl TenantsApi {
         tenant: TenantId,
         request: v1::GetHoursRequest,
     ) -> Result<v1::CallingHours> {
-        let found = self.tenants.find(tenant)?;
-        Ok(policies::hours(&found.known.view, found.tenant(), &request, dnc_clock::timestamp())?)
+        let current = self.tenants.find(tenant)?;
+        Ok(policies::hours(&current.snapshot.view, current.tenant(), &request, dnc_clock::timestamp())?)
     }
 
     pub(crate) async fn get_policies(
@@ -23,7 +23,7 @@ impl TenantsApi {
         tenant: TenantId,
         _: v1::GetPoliciesRequest,
     ) -> Result<v1::Policies> {
-        Ok(message(&self.tenants.find(tenant)?))
+        Ok(policies_to_proto(&self.tenants.find(tenant)?))
     }
 
     pub(crate) async fn patch_policies(
@@ -32,10 +32,10 @@ impl TenantsApi {
         tenant: TenantId,
         patch: v1::PoliciesPatch,
     ) -> Result<v1::Policies> {
-        Ok(message(&self.tenants.patch_policies(tenant, &patch).await?))
+        Ok(policies_to_proto(&self.tenants.patch_policies(tenant, &patch).await?))
     }
 }
 
-fn message(found: &Found) -> v1::Policies {
-    policies::policies(&found.known.view, found.tenant(), dnc_clock::today())
+fn policies_to_proto(current: &TenantSnapshot) -> v1::Policies {
+    policies::policies(&current.snapshot.view, current.tenant(), dnc_clock::today())
 }

@@ -1,14 +1,15 @@
-//! A tenant's settings. The operations for single settings are patches of the same resource.
+//! API handlers for a tenant's settings. The operations for individual settings are implemented as patches of the same
+//! resource.
 
 use dnc_api::{Call, Result};
-use dnc_core::failure::Invalid;
+use dnc_core::failure::InvalidField;
 use dnc_core::ids::TenantId;
 use dnc_core::tenant::ExemptionSource;
 use dnc_diagnostic::reason;
 use dnc_proto::v1::{self, TenantSettingsPatch};
 
 use crate::api::messages;
-use crate::{Found, TenantsApi, rollout};
+use crate::{TenantSnapshot, TenantsApi, rollout};
 
 impl TenantsApi {
     pub(crate) async fn get_tenant_settings(
@@ -17,7 +18,7 @@ impl TenantsApi {
         tenant: TenantId,
         _: v1::GetTenantSettingsRequest,
     ) -> Result<v1::TenantSettings> {
-        Ok(message(&self.tenants.find(tenant)?))
+        Ok(settings_to_proto(&self.tenants.find(tenant)?))
     }
 
     pub(crate) async fn patch_tenant_settings(
@@ -27,13 +28,13 @@ impl TenantsApi {
         patch: TenantSettingsPatch,
     ) -> Result<v1::TenantSettings> {
         if patch == (TenantSettingsPatch { edition: patch.edition, keep_held: patch.keep_held, ..Default::default() }) {
-            return Err(Invalid::new("settings", "specify at least one setting").with_code("empty_patch").into());
+            return Err(InvalidField::new("settings", "specify at least one setting").with_code("empty_patch").into());
         }
-        let mut settings = message(&self.tenants.patch(&call.principal()?, tenant, &patch).await?);
+        let mut settings = settings_to_proto(&self.tenants.patch(&call.principal()?, tenant, &patch).await?);
         for (source, _) in patch.exemption_max_age_days.into_iter().filter(|(_, days)| *days > 0) {
             let search = v1::SearchExemptionsRequest { source, limit: 1, ..Default::default() };
-            let found = self.exemptions.search(tenant, &search).await;
-            if found.is_ok_and(|page| page.exemptions.is_empty() && page.cursor.is_empty()) {
+            let result = self.exemptions.search(tenant, &search).await;
+            if result.is_ok_and(|page| page.exemptions.is_empty() && page.cursor.is_empty()) {
                 let note = reason!("exemption_source_unused", source = search.source).message(format!(
                     "no exemption has the source {:?} yet; check its spelling and case",
                     search.source
@@ -66,12 +67,12 @@ impl TenantsApi {
         let v1::SetRolloutRequest { registry, stage } = request;
         let patch = TenantSettingsPatch { rollout: [(registry.clone(), stage)].into(), ..Default::default() };
         let stage = self.patch_tenant_settings(call, tenant, patch).await?.rollout.remove(&registry);
-        Ok(v1::RegistryStage { registry, stage: stage.unwrap_or_else(|| rollout::word(None)) })
+        Ok(v1::RegistryStage { registry, stage: stage.unwrap_or_else(|| rollout::stage_name(None)) })
     }
 }
 
-fn message(found: &Found) -> v1::TenantSettings {
-    let (catalog, tenant, today) = (&found.known.catalog, found.tenant(), dnc_clock::today());
+fn settings_to_proto(current: &TenantSnapshot) -> v1::TenantSettings {
+    let (catalog, tenant, today) = (&current.snapshot.catalog, current.tenant(), dnc_clock::today());
     let v1::Tenant { name, holds, requires, edition, declines, suspended, notes, diagnostics, .. } =
         messages::tenant(catalog, tenant);
     let stages = tenant

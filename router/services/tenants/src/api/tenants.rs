@@ -1,19 +1,19 @@
-//! Tenants, and their rollouts and API keys.
+//! API handlers for tenants, and for their rollouts and API keys.
 
 use dnc_api::{Call, Result};
 use dnc_core::ids::TenantId;
 use dnc_proto::v1;
 
 use crate::api::messages;
-use crate::{Found, TenantsApi};
+use crate::{TenantSnapshot, TenantsApi};
 
 impl TenantsApi {
     pub(crate) async fn create_tenant(&self, call: &Call, request: v1::CreateTenantRequest) -> Result<v1::Tenant> {
-        Ok(message(&self.tenants.create(&call.principal()?, request).await?))
+        Ok(tenant_to_proto(&self.tenants.create(&call.principal()?, request).await?))
     }
 
     pub(crate) async fn get_tenant(&self, _: &Call, request: v1::GetTenantRequest) -> Result<v1::Tenant> {
-        Ok(message(&self.tenants.get(&request.name).await?))
+        Ok(tenant_to_proto(&self.tenants.get(&request.name).await?))
     }
 
     pub(crate) async fn list_tenants(&self, _: &Call, _: v1::ListTenantsRequest) -> Result<v1::ListTenantsResponse> {
@@ -21,7 +21,7 @@ impl TenantsApi {
     }
 
     pub(crate) async fn update_tenant(&self, call: &Call, request: v1::UpdateTenantRequest) -> Result<v1::Tenant> {
-        Ok(message(&self.tenants.update(&call.principal()?, request).await?))
+        Ok(tenant_to_proto(&self.tenants.update(&call.principal()?, request).await?))
     }
 
     pub(crate) async fn get_rollout(
@@ -43,8 +43,8 @@ impl TenantsApi {
     }
 
     pub(crate) async fn list_keys(&self, call: &Call, _: v1::ListKeysRequest) -> Result<v1::ListKeysResponse> {
-        let (known, keys) = self.keys.list(&call.principal()?);
-        Ok(messages::keys(&known.catalog, &keys))
+        let (snapshot, keys) = self.keys.list(&call.principal()?);
+        Ok(messages::keys(&snapshot.catalog, &keys))
     }
 
     pub(crate) async fn rotate_key(&self, call: &Call, request: v1::RotateKeyRequest) -> Result<v1::CreatedKey> {
@@ -52,11 +52,11 @@ impl TenantsApi {
     }
 
     pub(crate) async fn revoke_key(&self, call: &Call, request: v1::RevokeKeyRequest) -> Result<v1::ApiKey> {
-        let (known, key) = self.keys.revoke(&call.principal()?, &request.id).await?;
-        Ok(messages::key(&known.catalog, &key))
+        let (snapshot, key) = self.keys.revoke(&call.principal()?, &request.id).await?;
+        Ok(messages::key(&snapshot.catalog, &key))
     }
 }
 
-fn message(found: &Found) -> v1::Tenant {
-    messages::tenant(&found.known.catalog, found.tenant())
+fn tenant_to_proto(current: &TenantSnapshot) -> v1::Tenant {
+    messages::tenant(&current.snapshot.catalog, current.tenant())
 }

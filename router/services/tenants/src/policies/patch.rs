@@ -1,9 +1,9 @@
-//! Validates a change of policies.
+//! Validates and applies a patch to the calling hours and consent policies.
 
-use dnc_core::failure::{Invalid, MAX_ID_BYTES};
+use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::policy::{
     CallProfile, Closure, Consent, ConsentRule, CustomRules, HoursRule, LineType, Mode, Purpose, Technology, Window,
-    parse_place,
+    parse_jurisdiction,
 };
 use dnc_core::scope_name::{self, DeclaredNames};
 use dnc_core::tenant::TenantOptions;
@@ -12,22 +12,28 @@ use jiff::civil::Date;
 use jiff::tz::Offset;
 use jiff::{RoundMode, SignedDuration, Timestamp, TimestampRound, Unit};
 
-use super::id;
+use super::content_id;
 
-/// The most rules and closures of one tenant, and of all tenants together.
-const MAX_OWN: usize = 100;
-const MAX_GLOBAL: usize = 300;
-const MAX_TEXT: usize = 256;
-/// How long a closure stays after its end.
-const KEEP_CLOSURES: SignedDuration = SignedDuration::from_hours(90 * 24);
+/// Maximum rules and closures of one tenant. `MAX_GLOBAL_RULES` limits those that apply to all tenants.
+const MAX_TENANT_RULES: usize = 100;
+const MAX_GLOBAL_RULES: usize = 300;
+const MAX_TEXT_BYTES: usize = 256;
+/// How long a closure (a period without calls to a jurisdiction) is retained after it ends.
+const CLOSURE_RETENTION: SignedDuration = SignedDuration::from_hours(90 * 24);
 
-/// The options after a change. For a global change, they must be those of the default tenant.
-pub fn apply(mut options: TenantOptions, patch: &v1::PoliciesPatch, now: Timestamp) -> Result<TenantOptions, Invalid> {
+/// Returns `options` with the patch applied. For a global patch, they must be the default tenant's options.
+pub fn apply(
+    mut options: TenantOptions,
+    patch: &v1::PoliciesPatch,
+    now: Timestamp,
+) -> Result<TenantOptions, InvalidField> {
     if *patch == (v1::PoliciesPatch { global: patch.global, ..Default::default() }) {
-        return Err(Invalid::new("policies", "specify at least one setting, rule or closure").with_code("empty_patch"));
+        return Err(
+            InvalidField::new("policies", "specify at least one setting, rule or closure").with_code("empty_patch")
+        );
     }
     if patch.global && !(patch.hours.is_empty() && patch.consent.is_empty() && patch.defaults.is_empty()) {
-        return Err(Invalid::new(
+        return Err(InvalidField::new(
             "global",
             "applies only to rules and closures; each tenant has its own modes and defaults",
         ));
@@ -40,25 +46,34 @@ pub fn apply(mut options: TenantOptions, patch: &v1::PoliciesPatch, now: Timesta
     }
     for v1::CallDefaults { campaign, channel, purpose, technology } in &patch.defaults {
         let profile = CallProfile::parse(channel, purpose, technology)?;
-        Invalid::limit("campaign", campaign, MAX_ID_BYTES)?;
+        InvalidField::check_len("campaign", campaign, MAX_ID_BYTES)?;
         match scope_name::key(campaign) {
             _ if campaign.is_empty() => settings.defaults = profile,
             None => {
-                return Err(Invalid::new("campaign", "is a placeholder; leave it empty for the tenant's own defaults")
-                    .with_code("placeholder_name"));
+                return Err(InvalidField::new(
+                    "campaign",
+                    "is a placeholder; leave it empty for the tenant's own defaults",
+                )
+                .with_code("placeholder_name"));
             }
             Some(key) if profile == CallProfile::default() => _ = settings.campaigns.remove(&key),
             Some(key) => _ = settings.campaigns.insert(key, (campaign.trim().into(), profile)),
         }
     }
     if settings.campaigns.len() > DeclaredNames::MAX {
-        return Err(Invalid::new("defaults", format!("at most {} campaigns can have defaults", DeclaredNames::MAX)));
+        return Err(InvalidField::new(
+            "defaults",
+            format!("at most {} campaigns can have defaults", DeclaredNames::MAX),
+        ));
     }
-    let (rules, max) =
-        if patch.global { (&mut options.global_rules, MAX_GLOBAL) } else { (&mut settings.rules, MAX_OWN) };
+    let (rules, max) = if patch.global {
+        (&mut options.global_rules, MAX_GLOBAL_RULES)
+    } else {
+        (&mut settings.rules, MAX_TENANT_RULES)
+    };
     change_rules(rules, patch, now)?;
     if rules.hours.len() + rules.consent.len() + rules.closures.len() > max {
-        return Err(Invalid::new(
+        return Err(InvalidField::new(
             "policies",
             format!("there can be at most {max} rules and closures; remove some first"),
         ));
@@ -66,23 +81,24 @@ pub fn apply(mut options: TenantOptions, patch: &v1::PoliciesPatch, now: Timesta
     Ok(options)
 }
 
-fn change_rules(rules: &mut CustomRules, patch: &v1::PoliciesPatch, now: Timestamp) -> Result<(), Invalid> {
-    // An ID that is not there counts as removed, so that a retry succeeds.
-    rules.hours.retain(|rule| !patch.remove.contains(&id(rule)));
-    rules.consent.retain(|rule| !patch.remove.contains(&id(rule)));
-    rules.closures.retain(|it| {
-        !patch.remove.contains(&id(it)) && it.end.is_none_or(|end| now.duration_since(end) < KEEP_CLOSURES)
+fn change_rules(rules: &mut CustomRules, patch: &v1::PoliciesPatch, now: Timestamp) -> Result<(), InvalidField> {
+    // Unknown IDs are ignored, so that a retry succeeds.
+    rules.hours.retain(|rule| !patch.remove.contains(&content_id(rule)));
+    rules.consent.retain(|rule| !patch.remove.contains(&content_id(rule)));
+    rules.closures.retain(|entry| {
+        !patch.remove.contains(&content_id(entry))
+            && entry.end.is_none_or(|end| now.duration_since(end) < CLOSURE_RETENTION)
     });
     let yesterday = Offset::UTC.to_datetime(now - SignedDuration::from_hours(24)).date();
     for rule in &patch.add_hours_rules {
-        let mut new = hours_rule(rule, yesterday)?;
-        // A new start on weekdays must not open a Sunday or holiday that the replaced rule closes.
-        if let Some(old) = super::built_in(&new, yesterday).filter(|_| patch.global) {
-            let kept = |given: &str, own: Window, old_day: Window| {
-                if given.is_empty() && old_day != old.weekdays { old_day.intersection(own) } else { own }
+        let mut new = parse_hours_rule(rule, yesterday)?;
+        // Changing the weekday hours must not allow calls on a Sunday or holiday that the replaced rule forbids.
+        if let Some(old) = super::matching_built_in(&new, yesterday).filter(|_| patch.global) {
+            let inherit = |input: &str, new_day: Window, old_day: Window| {
+                if input.is_empty() && old_day != old.weekdays { old_day.intersection(new_day) } else { new_day }
             };
             (new.saturday, new.sunday) =
-                (kept(&rule.saturday, new.saturday, old.saturday), kept(&rule.sunday, new.sunday, old.sunday));
+                (inherit(&rule.saturday, new.saturday, old.saturday), inherit(&rule.sunday, new.sunday, old.sunday));
             new.holidays = new.holidays.or(old.holidays);
         }
         rules.hours.retain(|old| {
@@ -91,78 +107,87 @@ fn change_rules(rules: &mut CustomRules, patch: &v1::PoliciesPatch, now: Timesta
         rules.hours.push(new);
     }
     for rule in &patch.add_consent_rules {
-        let (new, key) = (consent_rule(rule, yesterday)?, |it: &ConsentRule| {
-            (it.purpose, it.technology, it.line_type, it.effective)
+        let (new, key) = (parse_consent_rule(rule, yesterday)?, |entry: &ConsentRule| {
+            (entry.purpose, entry.technology, entry.line_type, entry.effective)
         });
         rules.consent.retain(|old| key(old) != key(&new));
         rules.consent.push(new);
     }
-    for given in &patch.add_closures {
-        let new = closure(given, now)?;
-        // A retry has a later default start.
-        let is_known = |old: &Closure| {
+    for input in &patch.add_closures {
+        let new = parse_closure(input, now)?;
+        // The start defaults to now, so a retry has a later start than the original.
+        let is_duplicate = |old: &Closure| {
             (old.place, old.end, &old.reason) == (new.place, new.end, &new.reason) && old.start <= new.start
         };
-        if !rules.closures.iter().any(is_known) {
+        if !rules.closures.iter().any(is_duplicate) {
             rules.closures.push(new);
         }
     }
     Ok(())
 }
 
-fn hours_rule(rule: &v1::HoursRule, default_date: Date) -> Result<HoursRule, Invalid> {
+fn parse_hours_rule(rule: &v1::HoursRule, default_date: Date) -> Result<HoursRule, InvalidField> {
     let optional = |field, text: &str| (!text.is_empty()).then(|| Window::parse(field, text)).transpose();
     let weekdays = Window::parse("weekdays", &rule.weekdays)?;
     Ok(HoursRule {
-        place: parse_place("place", &rule.place)?,
-        effective: Some(effective(&rule.effective, default_date)?),
+        place: parse_jurisdiction("place", &rule.place)?,
+        effective: Some(parse_effective_date(&rule.effective, default_date)?),
         automated_only: rule.automated_only,
         weekdays,
         saturday: optional("saturday", &rule.saturday)?.unwrap_or(weekdays),
         sunday: optional("sunday", &rule.sunday)?.unwrap_or(weekdays),
         holidays: optional("holidays", &rule.holidays)?,
-        citation: text("citation", &rule.citation)?,
+        citation: parse_text("citation", &rule.citation)?,
     })
 }
 
-fn consent_rule(rule: &v1::ConsentRule, default_date: Date) -> Result<ConsentRule, Invalid> {
-    let line_type = LineType::parse("line_type", &rule.line_type).ok().filter(|it| *it != LineType::Unknown);
+fn parse_consent_rule(rule: &v1::ConsentRule, default_date: Date) -> Result<ConsentRule, InvalidField> {
+    let line_type = LineType::parse("line_type", &rule.line_type).ok().filter(|parsed| *parsed != LineType::Unknown);
     Ok(ConsentRule {
-        effective: Some(effective(&rule.effective, default_date)?),
+        effective: Some(parse_effective_date(&rule.effective, default_date)?),
         purpose: Purpose::parse("purpose", &rule.purpose)?,
-        technology: Technology::parse("technology", &rule.technology)?.in_law(),
-        line_type: line_type.ok_or_else(|| Invalid::new("line_type", "must be wireless or landline"))?,
+        technology: Technology::parse("technology", &rule.technology)?.legal_category(),
+        line_type: line_type.ok_or_else(|| InvalidField::new("line_type", "must be wireless or landline"))?,
         required: Consent::parse("required", &rule.required)?,
-        citation: text("citation", &rule.citation)?,
+        citation: parse_text("citation", &rule.citation)?,
     })
 }
 
-fn closure(given: &v1::Closure, now: Timestamp) -> Result<Closure, Invalid> {
-    let minute = |field, time: Result<Timestamp, jiff::Error>, mode| {
+fn parse_closure(input: &v1::Closure, now: Timestamp) -> Result<Closure, InvalidField> {
+    let round_to_minute = |field, time: Result<Timestamp, jiff::Error>, mode| {
         let rounded = time.and_then(|time| time.round(TimestampRound::new().smallest(Unit::Minute).mode(mode)));
-        rounded.map_err(|_| Invalid::new(field, "must be a time with a UTC offset, such as 2026-09-01T18:00:00-05:00"))
+        rounded.map_err(|_| {
+            InvalidField::new(field, "must be a time with a UTC offset, such as 2026-09-01T18:00:00-05:00")
+        })
     };
-    let start = minute("start", if given.start.is_empty() { Ok(now) } else { given.start.parse() }, RoundMode::Floor)?;
-    let end = (!given.end.is_empty()).then(|| minute("end", given.end.parse(), RoundMode::Ceil)).transpose()?;
+    let start =
+        round_to_minute("start", if input.start.is_empty() { Ok(now) } else { input.start.parse() }, RoundMode::Floor)?;
+    let end =
+        (!input.end.is_empty()).then(|| round_to_minute("end", input.end.parse(), RoundMode::Ceil)).transpose()?;
     if end.is_some_and(|end| end <= start.max(now)) {
-        return Err(Invalid::new("end", "must be after the start, and in the future"));
+        return Err(InvalidField::new("end", "must be after the start, and in the future"));
     }
-    Ok(Closure { place: parse_place("place", &given.place)?, start, end, reason: text("reason", &given.reason)? })
+    Ok(Closure {
+        place: parse_jurisdiction("place", &input.place)?,
+        start,
+        end,
+        reason: parse_text("reason", &input.reason)?,
+    })
 }
 
-fn effective(text: &str, default: Date) -> Result<Date, Invalid> {
+fn parse_effective_date(text: &str, default: Date) -> Result<Date, InvalidField> {
     if text.is_empty() {
         Ok(default)
     } else {
-        text.parse().map_err(|_| Invalid::new("effective", "must be a date, YYYY-MM-DD"))
+        text.parse().map_err(|_| InvalidField::new("effective", "must be a date, YYYY-MM-DD"))
     }
 }
 
-/// Text that results, errors and terminals will show.
-fn text(field: &'static str, text: &str) -> Result<String, Invalid> {
-    Invalid::require(field, text, MAX_TEXT)?;
+/// Validates text that will appear in results, errors and terminals: it must be one nonempty line.
+fn parse_text(field: &'static str, text: &str) -> Result<String, InvalidField> {
+    InvalidField::require(field, text, MAX_TEXT_BYTES)?;
     if text.trim().chars().any(char::is_control) {
-        return Err(Invalid::new(field, "must be one line of text"));
+        return Err(InvalidField::new(field, "must be one line of text"));
     }
     Ok(text.trim().into())
 }
@@ -175,7 +200,7 @@ mod tests {
         text.parse().unwrap()
     }
 
-    fn closing(start: &str, end: &str) -> v1::PoliciesPatch {
+    fn closure_patch(start: &str, end: &str) -> v1::PoliciesPatch {
         let closure = v1::Closure {
             place: "Louisiana".into(),
             start: start.into(),
@@ -188,13 +213,13 @@ mod tests {
 
     #[test]
     fn a_closure_is_widened_to_whole_minutes_added_once_and_removed_by_its_id() {
-        let patch = closing("", "2026-09-02T00:00:01Z");
+        let patch = closure_patch("", "2026-09-02T00:00:01Z");
         let once = apply(TenantOptions::default(), &patch, at("2026-09-01T10:00:59Z")).unwrap();
         let closure = &once.policies.rules.closures[0];
         assert_eq!((closure.start, closure.end), (at("2026-09-01T10:00:00Z"), Some(at("2026-09-02T00:01:00Z"))));
         let later = at("2026-09-01T10:01:02Z");
         assert_eq!(apply(once.clone(), &patch, later).unwrap(), once);
-        let removal = v1::PoliciesPatch { remove: vec![id(closure)], ..Default::default() };
+        let removal = v1::PoliciesPatch { remove: vec![content_id(closure)], ..Default::default() };
         assert_eq!(apply(once.clone(), &removal, later).unwrap(), TenantOptions::default());
     }
 
@@ -212,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn each_mistake_names_its_field() {
+    fn each_error_names_its_field() {
         let rule = |weekdays: &str| v1::HoursRule {
             place: "US".into(),
             weekdays: weekdays.into(),
@@ -224,8 +249,8 @@ mod tests {
             ("hours", v1::PoliciesPatch { hours: "on".into(), ..Default::default() }),
             ("global", v1::PoliciesPatch { hours: "off".into(), global: true, ..Default::default() }),
             ("weekdays", v1::PoliciesPatch { add_hours_rules: vec![rule("9-5")], ..Default::default() }),
-            ("start", closing("2026-09-02 10:00", "")),
-            ("end", closing("2025-09-01T00:00:00Z", "2025-09-02T00:00:00Z")),
+            ("start", closure_patch("2026-09-02 10:00", "")),
+            ("end", closure_patch("2025-09-01T00:00:00Z", "2025-09-02T00:00:00Z")),
         ] {
             assert_eq!(apply(TenantOptions::default(), &patch, at("2026-09-01T10:00:00Z")).unwrap_err().field, field);
         }

@@ -1,6 +1,6 @@
 //! Policies and calling hours as API messages.
 
-use dnc_core::failure::{Invalid, MAX_ID_BYTES};
+use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::number::PhoneNumber;
 use dnc_core::policy::{Address, CallProfile, HoursRule, LocationId, Mode, RuleSource, Rulebook};
 use dnc_core::registry::RegistryKind;
@@ -8,11 +8,11 @@ use dnc_core::tenant::{DEFAULT_TENANT_ID, Tenant};
 use dnc_core::view::{View, ViewRegistry};
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
-use dnc_read::answer::invalid_number;
+use dnc_read::response::invalid_number;
 use jiff::Timestamp;
 use jiff::civil::Date;
 
-use super::id;
+use super::content_id;
 
 /// The calling hours of a number.
 pub fn hours(
@@ -20,51 +20,53 @@ pub fn hours(
     tenant: &Tenant,
     request: &v1::GetHoursRequest,
     now: Timestamp,
-) -> Result<v1::CallingHours, Invalid> {
+) -> Result<v1::CallingHours, InvalidField> {
     let number = PhoneNumber::parse(&request.phone_number)
-        .map_err(|why| Invalid::new("phone_number", invalid_number(why).message))?;
+        .map_err(|error| InvalidField::new("phone_number", invalid_number(error).message))?;
     let at = if request.at.is_empty() { Ok(now) } else { request.at.parse() };
     let at =
-        at.map_err(|_| Invalid::new("at", "must be a time with a UTC offset, such as 2026-12-21T14:30:00-05:00"))?;
-    Invalid::limit("campaign", &request.campaign, MAX_ID_BYTES)?;
+        at.map_err(|_| InvalidField::new("at", "must be a time with a UTC offset, such as 2026-12-21T14:30:00-05:00"))?;
+    InvalidField::check_len("campaign", &request.campaign, MAX_ID_BYTES)?;
     let campaign = Some(request.campaign.as_str()).filter(|name| !name.is_empty());
-    let technology = tenant.options.profile_of(CallProfile::parse("", "", &request.technology)?, campaign).technology;
-    let location = Address::parse(&request.state, &request.zip, &request.time_zone)?.locate(LocationId::of(number));
-    let book = Rulebook::of(view, tenant.id);
-    let hours = dnc_read::policy::hours(book, tenant.options.policies.hours, &location, technology, at);
-    Ok(v1::CallingHours { window: book.weekly_window(&location, technology, at), ..hours })
+    let technology =
+        tenant.options.resolve_profile(CallProfile::parse("", "", &request.technology)?, campaign).technology;
+    let location =
+        Address::parse(&request.state, &request.zip, &request.time_zone)?.locate(LocationId::for_number(number));
+    let rulebook = Rulebook::for_tenant(view, tenant.id);
+    let hours = dnc_read::policy::hours(rulebook, tenant.options.policies.hours, &location, technology, at);
+    Ok(v1::CallingHours { window: rulebook.weekly_window(&location, technology, at), ..hours })
 }
 
 /// A tenant's settings, and the rules that apply to it.
 pub fn policies(view: &View, tenant: &Tenant, today: Date) -> v1::Policies {
-    let (settings, book) = (&tenant.options.policies, Rulebook::of(view, tenant.id));
+    let (settings, rulebook) = (&tenant.options.policies, Rulebook::for_tenant(view, tenant.id));
     let defaults = |(campaign, profile): (&str, CallProfile)| {
         let [channel, purpose, technology] = profile.names().map(String::from);
         v1::CallDefaults { campaign: campaign.into(), channel, purpose, technology }
     };
     let campaigns = settings.campaigns.values().map(|(name, profile)| (name.as_str(), *profile));
-    let holiday = |(place, date, holiday): (_, Date, &dnc_core::policy::Holiday)| v1::Holiday {
-        place: String::from(place),
+    let holiday = |(jurisdiction, date, holiday): (_, Date, &dnc_core::policy::Holiday)| v1::Holiday {
+        place: String::from(jurisdiction),
         date: date.to_string(),
         name: holiday.name.into(),
         citation: holiday.citation.into(),
     };
     let notes = notes(view, tenant, today);
-    let mut shown = v1::Policies {
+    let mut response = v1::Policies {
         hours: settings.hours.as_str().into(),
         consent: settings.consent.as_str().into(),
         defaults: [("", settings.defaults)].into_iter().chain(campaigns).map(defaults).collect(),
-        holidays: book.holidays(today, 366).into_iter().map(holiday).collect(),
-        version: book.version(),
+        holidays: rulebook.holidays(today, 366).into_iter().map(holiday).collect(),
+        version: rulebook.version(),
         notes: dnc_diagnostic::messages(&notes),
         diagnostics: notes,
         ..v1::Policies::default()
     };
-    for (source, rules) in book.sources() {
+    for (source, rules) in rulebook.sources() {
         let (name, unless_built_in) =
             (source.as_str(), |id| if source == RuleSource::BuiltIn { String::new() } else { id });
-        shown.hours_rules.extend(rules.hours.iter().map(|rule| v1::HoursRule {
-            id: unless_built_in(id(rule)),
+        response.hours_rules.extend(rules.hours.iter().map(|rule| v1::HoursRule {
+            id: unless_built_in(content_id(rule)),
             source: name.into(),
             place: rule.place.into(),
             effective: or_empty(rule.effective),
@@ -75,8 +77,8 @@ pub fn policies(view: &View, tenant: &Tenant, today: Date) -> v1::Policies {
             holidays: or_empty(rule.holidays),
             citation: rule.citation.clone(),
         }));
-        shown.consent_rules.extend(rules.consent.iter().map(|rule| v1::ConsentRule {
-            id: unless_built_in(id(rule)),
+        response.consent_rules.extend(rules.consent.iter().map(|rule| v1::ConsentRule {
+            id: unless_built_in(content_id(rule)),
             source: name.into(),
             effective: or_empty(rule.effective),
             purpose: rule.purpose.as_str().into(),
@@ -85,8 +87,8 @@ pub fn policies(view: &View, tenant: &Tenant, today: Date) -> v1::Policies {
             required: rule.required.as_str().into(),
             citation: rule.citation.clone(),
         }));
-        shown.closures.extend(rules.closures.iter().map(|closure| v1::Closure {
-            id: id(closure),
+        response.closures.extend(rules.closures.iter().map(|closure| v1::Closure {
+            id: content_id(closure),
             source: name.into(),
             place: closure.place.into(),
             start: closure.start.to_string(),
@@ -94,13 +96,13 @@ pub fn policies(view: &View, tenant: &Tenant, today: Date) -> v1::Policies {
             reason: closure.reason.clone(),
         }));
     }
-    shown
+    response
 }
 
 fn notes(view: &View, tenant: &Tenant, today: Date) -> Vec<Diagnostic> {
     let (settings, mut notes) = (&tenant.options.policies, Vec::new());
     if settings.hours != Mode::Enforce
-        && Rulebook::of(view, tenant.id).sources().iter().any(|(_, rules)| !rules.closures.is_empty())
+        && Rulebook::for_tenant(view, tenant.id).sources().iter().any(|(_, rules)| !rules.closures.is_empty())
     {
         notes.push(
             reason!("closure_not_enforced")
@@ -108,20 +110,19 @@ fn notes(view: &View, tenant: &Tenant, today: Date) -> Vec<Diagnostic> {
         );
     }
     let global = view.tenant(DEFAULT_TENANT_ID).into_iter().flat_map(|tenant| &tenant.options.global_rules.hours);
-    for (rule, law) in global.filter_map(|rule| Some((rule, super::built_in(rule, today)?))) {
+    for (rule, law) in global.filter_map(|rule| Some((rule, super::matching_built_in(rule, today)?))) {
         let windows = |it: &HoursRule| {
             [it.weekdays, it.saturday, it.sunday, it.holidays.map_or(it.weekdays, |day| day.intersection(it.weekdays))]
         };
-        if windows(rule).into_iter().zip(windows(&law)).any(|(own, law)| own.intersection(law) != own) {
+        if windows(rule).into_iter().zip(windows(&law)).any(|(custom, law)| custom.intersection(law) != custom) {
             notes.push(
-                reason!("rule_allows_forbidden_calls", rule = id(rule), place = rule.place.to_string()).message(
-                    format!(
+                reason!("rule_allows_forbidden_calls", rule = content_id(rule), place = rule.place.to_string())
+                    .message(format!(
                         "WARNING: the global rule {} allows calls in {} that {} forbids",
-                        id(rule),
+                        content_id(rule),
                         rule.place,
                         law.citation
-                    ),
-                ),
+                    )),
             );
         }
     }
@@ -134,7 +135,7 @@ fn notes(view: &View, tenant: &Tenant, today: Date) -> Vec<Diagnostic> {
         ));
     }
     let is_current = |registry: &ViewRegistry, max_age_days: u16| {
-        let oldest = registry.active.as_ref().and_then(|active| active.coverage.oldest());
+        let oldest = registry.active.as_ref().and_then(|active| active.coverage.oldest_list_date());
         tenant.uses(registry.id, registry.owner)
             && oldest.is_some_and(|date| (today - date).get_days() <= max_age_days.into())
     };

@@ -1,4 +1,4 @@
-//! What a token claims.
+//! Extracts the subject, roles, tenants and validity period from a JWT's claims.
 
 use std::collections::BTreeSet;
 
@@ -10,15 +10,15 @@ use dnc_core::tenant::DEFAULT_TENANT_ID;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use super::{BadToken, JwtOptions};
+use super::{JwtOptions, TokenError};
 
-/// What stands before the name of a role that is for the whole cluster.
-const WHOLE_CLUSTER: &str = "whole-cluster:";
+/// Marks a role name as cluster-wide.
+const CLUSTER_WIDE_PREFIX: &str = "whole-cluster:";
 
-/// Its claims.
+/// The payload of a JWT.
 #[derive(Deserialize)]
 pub struct Claims {
-    /// Seconds since 1970, and parts of them.
+    /// Unix time in seconds, possibly fractional.
     exp: f64,
     #[serde(default)]
     nbf: f64,
@@ -29,34 +29,34 @@ pub struct Claims {
 /// The tenants that a token is for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TokenTenants {
-    /// All of them: it has a cluster-wide role.
+    /// The token has a cluster-wide role.
     All,
     /// One of these. Names that no tenant has are ignored, because a claim can also list other groups.
     OneOf(Vec<String>),
-    /// It names none, and no fallback is configured.
+    /// The token names no tenant, and no fallback is configured.
     Unnamed,
 }
 
 impl TokenTenants {
-    /// The tenant for a request that names `named`; `None` for the whole cluster.
-    pub fn choose(&self, catalog: &Catalog, named: Option<&[u8]>) -> Result<Option<TenantId>, BadToken> {
+    /// Selects the tenant for a request whose tenant header is `requested`. `None` means the whole cluster.
+    pub fn choose(&self, catalog: &Catalog, requested: Option<&[u8]>) -> Result<Option<TenantId>, TokenError> {
         let names = match self {
             Self::All => return Ok(None),
-            _ if catalog.founding.is_none() => return Err(BadToken::NotYet),
-            Self::Unnamed if catalog.tenants.len() > 1 => return Err(BadToken::NoTenant),
+            _ if catalog.bootstrap.is_none() => return Err(TokenError::NotReady),
+            Self::Unnamed if catalog.tenants.len() > 1 => return Err(TokenError::NoTenant),
             Self::Unnamed => return Ok(Some(DEFAULT_TENANT_ID)),
             Self::OneOf(names) => names,
         };
         let tenants: Vec<_> = names.iter().filter_map(|name| catalog.tenant_named(name)).collect();
-        let chosen = tenants.iter().find(|tenant| tenants.len() == 1 || Some(tenant.name.as_bytes()) == named);
+        let chosen = tenants.iter().find(|tenant| tenants.len() == 1 || Some(tenant.name.as_bytes()) == requested);
         chosen.map(|tenant| Some(tenant.id)).ok_or(if tenants.is_empty() {
-            BadToken::Tenant
+            TokenError::UnknownTenant
         } else {
-            BadToken::SeveralTenants
+            TokenError::SeveralTenants
         })
     }
 
-    /// The names in the token.
+    /// The tenant names in the token.
     pub fn into_names(self) -> Vec<String> {
         if let Self::OneOf(names) = self { names } else { Vec::new() }
     }
@@ -74,17 +74,17 @@ impl TokenTenants {
 // === impl Claims ===
 
 impl Claims {
-    /// Until when it is good, milliseconds since 1970.
+    /// The `exp` claim in Unix milliseconds.
     pub fn expires_ms(&self) -> u64 {
         millis(self.exp)
     }
 
-    /// The same from when on.
-    pub fn begins_ms(&self) -> u64 {
+    /// The `nbf` claim in Unix milliseconds.
+    pub fn not_before_ms(&self) -> u64 {
         millis(self.nbf)
     }
 
-    /// Whom it was made for.
+    /// The configured subject claim, or else `sub`.
     pub fn subject(&self, options: &JwtOptions) -> String {
         [&options.subject_claim, "sub"]
             .into_iter()
@@ -112,14 +112,14 @@ impl Claims {
         self.others.get("events").is_some_and(Value::is_object)
     }
 
-    /// A claim of this name, or else by way of names with a point between them, as in Keycloak's `realm_access.roles`.
+    /// Finds a claim by its exact name, or else by a dotted path such as Keycloak's `realm_access.roles`.
     fn find(&self, name: &str) -> Option<&Value> {
-        let within = || {
+        let nested = || {
             let mut names = name.split('.');
             let first = self.others.get(names.next()?)?;
             names.try_fold(first, |claim, name| claim.get(name))
         };
-        self.others.get(name).or_else(within)
+        self.others.get(name).or_else(nested)
     }
 
     /// The names in a claim: a string, the strings of an array, or the keys of an object. `None` if there is no such claim.
@@ -132,8 +132,8 @@ impl Claims {
         })
     }
 
-    /// Its roles and its tenants. A role is cluster-wide only if it says so.
-    pub fn rights(&self, options: &JwtOptions) -> Result<(Vec<Role>, TokenTenants), BadToken> {
+    /// A role is cluster-wide only if its name has [`CLUSTER_WIDE_PREFIX`].
+    pub fn roles_and_tenants(&self, options: &JwtOptions) -> Result<(Vec<Role>, TokenTenants), TokenError> {
         let mut names = self.names(&options.role_claim).unwrap_or_default();
         if self.find(&options.role_claim).is_some_and(Value::is_string) && !options.role_map.contains_key(names[0]) {
             names = names[0].split_whitespace().collect();
@@ -141,30 +141,30 @@ impl Claims {
         // A claim also lists the roles of other services.
         let role =
             |name| if options.role_map.is_empty() { parse_role(name) } else { parse_role(options.role_map.get(name)?) };
-        let (cluster_wide, of_tenant): (Vec<_>, Vec<_>) =
+        let (cluster_wide, tenant_roles): (Vec<_>, Vec<_>) =
             names.into_iter().filter_map(role).partition(|(_, is_wide)| *is_wide);
         let (roles, tenants) = match self.names(&options.tenant_claim) {
-            Some(_) if of_tenant.is_empty() && !cluster_wide.is_empty() => return Err(BadToken::Reach),
+            Some(_) if tenant_roles.is_empty() && !cluster_wide.is_empty() => return Err(TokenError::ConflictingScope),
             Some(names) => {
                 // Keycloak writes a group as a path.
                 let names: BTreeSet<&str> = names.into_iter().map(|name| name.trim_start_matches('/')).collect();
-                (of_tenant, TokenTenants::OneOf(names.into_iter().map(str::to_owned).collect()))
+                (tenant_roles, TokenTenants::OneOf(names.into_iter().map(str::to_owned).collect()))
             }
             None if !cluster_wide.is_empty() => (cluster_wide, TokenTenants::All),
-            None if options.fallback_tenant.is_empty() => (of_tenant, TokenTenants::Unnamed),
-            None => (of_tenant, TokenTenants::OneOf(vec![options.fallback_tenant.clone()])),
+            None if options.fallback_tenant.is_empty() => (tenant_roles, TokenTenants::Unnamed),
+            None => (tenant_roles, TokenTenants::OneOf(vec![options.fallback_tenant.clone()])),
         };
         Ok((roles.into_iter().map(|(role, _)| role).collect(), tenants))
     }
 }
 
-/// A role, and whether it is cluster-wide.
+/// Parses a role name. The flag is true if the role is cluster-wide.
 pub fn parse_role(name: &str) -> Option<(Role, bool)> {
-    let role = name.strip_prefix(WHOLE_CLUSTER);
+    let role = name.strip_prefix(CLUSTER_WIDE_PREFIX);
     Some((role.unwrap_or(name).parse().ok()?, role.is_some()))
 }
 
-/// Whatever is not a time is one that has passed.
+/// Negative values and NaN become 0, which is in the past.
 fn millis(seconds: f64) -> u64 {
     (seconds * 1_000.0) as u64
 }

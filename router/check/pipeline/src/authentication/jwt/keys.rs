@@ -1,7 +1,7 @@
-//! The public keys that tokens are signed with: where they come from, and which there are now.
+//! Loads and refreshes the public keys (JWKS) that verify JWTs.
 //!
-//! They are read again every minute, and sooner when a token names one that is not known. A key that is not there any more ends the tokens
-//! that it signed. While the set cannot be read, the keys of before are good for a day.
+//! The key set is reloaded every minute, and sooner when a token names an unknown key. Removing a key invalidates the
+//! tokens that it signed. If reloading fails, the previous keys stay valid for 24 hours.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -19,65 +19,65 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use super::BadToken;
+use super::TokenError;
 
-/// Most bytes that a key set may have, and most keys.
+/// Limits on the size of a key set.
 const MAX_BYTES: u64 = 256 << 10;
 const MAX_KEYS: usize = 100;
-/// How long an address may take to answer.
-const LIMIT: Duration = Duration::from_secs(10);
-/// How often keys are read, and the pause before that: callers with made-up tokens cause no more requests than this.
-const AGAIN: Duration = Duration::from_secs(60);
-const PAUSE: Duration = Duration::from_secs(10);
-/// For so long keys are good that cannot be read again: a login service may be away, but not for ever.
-const KEPT: Duration = Duration::from_secs(86_400);
+const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
+/// The normal and the shortest time between reloads. The minimum limits the requests that forged tokens can trigger.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
+const MIN_REFRESH_INTERVAL: Duration = Duration::from_secs(10);
+/// How long keys stay valid while reloading fails. This tolerates an outage of the identity provider, but not
+/// indefinitely.
+const MAX_STALE_AGE: Duration = Duration::from_secs(86_400);
 
-/// A public key.
+/// A key that verifies token signatures.
 pub struct PublicKey {
     id: Option<String>,
-    /// The one algorithm that it is for.
+    /// The only algorithm that this key may be used with.
     pub algorithm: Algorithm,
-    /// What signatures are held against.
+    /// The key in the form that `jsonwebtoken` uses.
     pub key: DecodingKey,
-    /// What it is made of: by that it is the same one when it is read again, whatever is said about it.
+    /// With `id`, identifies the key across reloads, even if its other metadata changes.
     material: AlgorithmParameters,
 }
 
-/// The public keys that are known now. Clones share them.
+/// The current key set. Clones share it.
 #[derive(Clone)]
 pub struct PublicKeys {
     source: Arc<Source>,
-    known: Arc<RwLock<Vec<Arc<PublicKey>>>>,
-    /// Somebody shows a token of a key that is not known.
-    wanted: Arc<Notify>,
+    current: Arc<RwLock<Vec<Arc<PublicKey>>>>,
+    /// Notified when a token names an unknown key.
+    refresh_needed: Arc<Notify>,
 }
 
 enum Source {
     File(PathBuf),
-    Address { client: reqwest::Client, address: String },
+    Url { client: reqwest::Client, url: String },
 }
 
-/// Why there are no keys.
+/// Why the key set could not be loaded.
 #[derive(Debug, thiserror::Error)]
-pub enum BadJwks {
+pub enum JwksError {
     /// The file cannot be read.
     #[error("failed to read the JWKS from {}", .0.display())]
     File(PathBuf, #[source] std::io::Error),
-    /// The address does not answer as it should.
+    /// The HTTP request failed.
     #[error("failed to fetch the JWKS")]
-    Address(#[from] reqwest::Error),
+    Url(#[from] reqwest::Error),
     /// The CA certificates cannot be read.
     #[error("jwt.ca_file: {} is not a readable PEM file with certificates", .0.display())]
     CaFile(PathBuf),
-    /// There is too much.
+    /// The key set exceeds the size limit.
     #[error("the JWKS is larger than {MAX_BYTES} bytes")]
     TooLarge,
-    /// It is something else.
+    /// The content is not a JWKS.
     #[error("not a valid JSON Web Key Set (JWKS)")]
-    Form(#[from] serde_json::Error),
+    Malformed(#[from] serde_json::Error),
     /// None of the keys can be used.
     #[error("the JWKS has no RS256 or ES256 signing key")]
-    None,
+    NoUsableKeys,
 }
 
 #[derive(Deserialize)]
@@ -88,130 +88,133 @@ struct KeySet {
 // === impl PublicKeys ===
 
 impl PublicKeys {
-    /// Those of this file or address. A file must be there; an address may not answer yet.
-    pub async fn open(jwks: &str, ca_file: &Path) -> Result<Self, BadJwks> {
+    /// Opens a JWKS file or URL. A file is loaded immediately. A URL is fetched later, so it need not be reachable yet.
+    pub async fn open(jwks: &str, ca_file: &Path) -> Result<Self, JwksError> {
         if !jwks.starts_with("https://") {
-            let keys = Self::of(Source::File(jwks.into()));
-            keys.read().await?;
+            let keys = Self::from_source(Source::File(jwks.into()));
+            keys.reload().await?;
             return Ok(keys);
         }
-        Ok(Self::of(Source::Address { client: https_client(ca_file).await?, address: jwks.into() }))
+        Ok(Self::from_source(Source::Url { client: https_client(ca_file).await?, url: jwks.into() }))
     }
 
-    /// None, wherever they will come from.
+    /// Creates an empty key set without a source.
     #[cfg(any(test, feature = "testing"))]
-    pub fn none() -> Self {
-        Self::of(Source::File(PathBuf::new()))
+    pub fn empty() -> Self {
+        Self::from_source(Source::File(PathBuf::new()))
     }
 
-    fn of(source: Source) -> Self {
-        Self { source: Arc::new(source), known: Arc::default(), wanted: Arc::default() }
+    fn from_source(source: Source) -> Self {
+        Self { source: Arc::new(source), current: Arc::default(), refresh_needed: Arc::default() }
     }
 
-    /// The key of this name. A token without one can only mean the only key that there is.
-    pub fn find(&self, id: Option<&str>) -> Result<Arc<PublicKey>, BadToken> {
-        let known = self.known.read();
-        let found = match (id, &known[..]) {
+    /// Finds a key by its ID. A token without a key ID matches only if the set has exactly one key.
+    pub fn find(&self, id: Option<&str>) -> Result<Arc<PublicKey>, TokenError> {
+        let current = self.current.read();
+        let found = match (id, &current[..]) {
             (None, [only]) => Some(only),
             (None, _) => None,
             (id, all) => all.iter().find(|key| key.id.as_deref() == id),
         };
         found.cloned().ok_or_else(|| {
-            self.wanted.notify_one();
-            if known.is_empty() { BadToken::NotYet } else { BadToken::Signer }
+            self.refresh_needed.notify_one();
+            if current.is_empty() { TokenError::NotReady } else { TokenError::UnknownSigner }
         })
     }
 
-    /// Reads them again and again, until `stop`.
-    pub async fn follow(self, stop: CancellationToken) {
-        let again = async {
-            let mut last = Instant::now();
+    /// Reloads the key set periodically until `stop` is canceled.
+    pub async fn refresh_loop(self, stop: CancellationToken) {
+        let refresh = async {
+            let mut last_loaded = Instant::now();
             loop {
-                match self.read().await {
-                    Ok(()) => last = Instant::now(),
-                    Err(why) => {
-                        if last.elapsed() >= KEPT {
-                            self.known.write().clear();
+                match self.reload().await {
+                    Ok(()) => last_loaded = Instant::now(),
+                    Err(failure) => {
+                        if last_loaded.elapsed() >= MAX_STALE_AGE {
+                            self.current.write().clear();
                         }
-                        let keys = self.known.read().len();
-                        let error = causes(&why);
+                        let keys = self.current.read().len();
+                        let error = error_chain(&failure);
                         warn!(
                             error,
                             keys, "failed to refresh the JWKS; previously loaded keys stay in use for up to 24 hours"
                         );
                     }
                 }
-                sleep(PAUSE).await;
-                let _ = tokio::time::timeout(AGAIN - PAUSE, self.wanted.notified()).await;
+                sleep(MIN_REFRESH_INTERVAL).await;
+                let _ =
+                    tokio::time::timeout(REFRESH_INTERVAL - MIN_REFRESH_INTERVAL, self.refresh_needed.notified()).await;
             }
         };
-        stop.run_until_cancelled(again).await;
+        stop.run_until_cancelled(refresh).await;
     }
 
-    async fn read(&self) -> Result<(), BadJwks> {
+    async fn reload(&self) -> Result<(), JwksError> {
         let text = match &*self.source {
             Source::File(file) => read_file(file).await?,
-            Source::Address { client, address } => fetch(client, address).await?,
+            Source::Url { client, url } => fetch(client, url).await?,
         };
-        self.take(&text)
+        self.replace(&text)
     }
 
-    /// Takes the keys of a set in the place of those of before, also if it has none. Keys that stay are the same ones.
-    pub fn take(&self, text: &[u8]) -> Result<(), BadJwks> {
+    /// Replaces the keys with those of a JWKS document, even if it has none. Unchanged keys keep their `Arc`, so their
+    /// tokens stay valid.
+    pub fn replace(&self, text: &[u8]) -> Result<(), JwksError> {
         let set: KeySet = serde_json::from_slice(text)?;
-        let before = self.known.read().clone();
-        let same =
-            |new: &PublicKey| before.iter().find(|key| (&key.id, &key.material) == (&new.id, &new.material)).cloned();
-        let keys = set.keys.into_iter().take(MAX_KEYS).filter_map(PublicKey::read);
-        let keys: Vec<_> = keys.map(|key| same(&key).unwrap_or_else(|| Arc::new(key))).collect();
-        let is_new =
-            keys.len() != before.len() || keys.iter().zip(&before).any(|(one, other)| !Arc::ptr_eq(one, other));
-        if is_new {
+        let previous = self.current.read().clone();
+        let existing =
+            |new: &PublicKey| previous.iter().find(|key| (&key.id, &key.material) == (&new.id, &new.material)).cloned();
+        let keys = set.keys.into_iter().take(MAX_KEYS).filter_map(PublicKey::from_jwk);
+        let keys: Vec<_> = keys.map(|key| existing(&key).unwrap_or_else(|| Arc::new(key))).collect();
+        let has_changed =
+            keys.len() != previous.len() || keys.iter().zip(&previous).any(|(one, other)| !Arc::ptr_eq(one, other));
+        if has_changed {
             info!(keys = keys.len(), "JWKS loaded");
         }
-        let is_none = keys.is_empty();
-        *self.known.write() = keys;
-        if is_none { Err(BadJwks::None) } else { Ok(()) }
+        let is_empty = keys.is_empty();
+        *self.current.write() = keys;
+        if is_empty { Err(JwksError::NoUsableKeys) } else { Ok(()) }
     }
 }
 
 /// A client for the identity provider. It also trusts the certificates in `ca_file`, unless that is empty.
-pub(super) async fn https_client(ca_file: &Path) -> Result<reqwest::Client, BadJwks> {
-    // One TLS library for the process; a second installation is the same one.
+pub(super) async fn https_client(ca_file: &Path) -> Result<reqwest::Client, JwksError> {
+    // The crypto provider is process-wide. Installing it again is harmless.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let mut client = reqwest::Client::builder().https_only(true);
     if !ca_file.as_os_str().is_empty() {
         let certificates = tokio::fs::read(ca_file).await.ok().and_then(|pem| Certificate::from_pem_bundle(&pem).ok());
-        let certificates = certificates.filter(|all| !all.is_empty()).ok_or_else(|| BadJwks::CaFile(ca_file.into()))?;
+        let certificates =
+            certificates.filter(|all| !all.is_empty()).ok_or_else(|| JwksError::CaFile(ca_file.into()))?;
         client = certificates.into_iter().fold(client, reqwest::ClientBuilder::add_root_certificate);
     }
-    Ok(client.redirect(reqwest::redirect::Policy::none()).timeout(LIMIT).build()?)
+    Ok(client.redirect(reqwest::redirect::Policy::none()).timeout(FETCH_TIMEOUT).build()?)
 }
 
-/// An error with all of its sources.
-pub(super) fn causes(error: &dyn std::error::Error) -> String {
-    std::iter::successors(Some(error), |why| why.source()).map(ToString::to_string).collect::<Vec<_>>().join(": ")
+/// Formats an error with all of its sources.
+pub(super) fn error_chain(error: &dyn std::error::Error) -> String {
+    std::iter::successors(Some(error), |cause| cause.source()).map(ToString::to_string).collect::<Vec<_>>().join(": ")
 }
 
-async fn read_file(file: &PathBuf) -> Result<Vec<u8>, BadJwks> {
-    let unread = |why| BadJwks::File(file.clone(), why);
+async fn read_file(file: &PathBuf) -> Result<Vec<u8>, JwksError> {
+    let file_error = |error| JwksError::File(file.clone(), error);
     let mut text = Vec::new();
-    let opened = tokio::fs::File::open(file).await.map_err(unread)?;
-    opened.take(MAX_BYTES + 1).read_to_end(&mut text).await.map_err(unread)?;
-    if text.len() as u64 > MAX_BYTES { Err(BadJwks::TooLarge) } else { Ok(text) }
+    let opened = tokio::fs::File::open(file).await.map_err(file_error)?;
+    opened.take(MAX_BYTES + 1).read_to_end(&mut text).await.map_err(file_error)?;
+    if text.len() as u64 > MAX_BYTES { Err(JwksError::TooLarge) } else { Ok(text) }
 }
 
-async fn fetch(client: &reqwest::Client, address: &str) -> Result<Vec<u8>, BadJwks> {
-    body(client.get(address).send().await?.error_for_status()?).await
+async fn fetch(client: &reqwest::Client, url: &str) -> Result<Vec<u8>, JwksError> {
+    read_body(client.get(url).send().await?.error_for_status()?).await
 }
 
-/// The body of a provider's response, up to a limit.
-pub(super) async fn body(mut response: reqwest::Response) -> Result<Vec<u8>, BadJwks> {
+/// Reads the body of a response, and fails if it exceeds [`MAX_BYTES`].
+pub(super) async fn read_body(mut response: reqwest::Response) -> Result<Vec<u8>, JwksError> {
     let mut text = Vec::new();
-    while let Some(piece) = response.chunk().await? {
-        text.extend_from_slice(&piece);
+    while let Some(chunk) = response.chunk().await? {
+        text.extend_from_slice(&chunk);
         if text.len() as u64 > MAX_BYTES {
-            return Err(BadJwks::TooLarge);
+            return Err(JwksError::TooLarge);
         }
     }
     Ok(text)
@@ -220,17 +223,17 @@ pub(super) async fn body(mut response: reqwest::Response) -> Result<Vec<u8>, Bad
 // === impl PublicKey ===
 
 impl PublicKey {
-    /// A key that can be used here. Sets hold others, too.
-    fn read(text: Value) -> Option<Self> {
-        let jwk: Jwk = serde_json::from_value(text).ok()?;
+    /// Returns `None` unless the JWK is an RS256 or ES256 signing key. A key set may contain other keys too.
+    fn from_jwk(json: Value) -> Option<Self> {
+        let jwk: Jwk = serde_json::from_value(json).ok()?;
         let algorithm = match &jwk.algorithm {
             AlgorithmParameters::RSA(_) => Algorithm::RS256,
             AlgorithmParameters::EllipticCurve(key) if key.curve == EllipticCurve::P256 => Algorithm::ES256,
             _ => return None,
         };
-        let is_for = jwk.common.key_algorithm.is_none_or(|named| named == algorithm.into());
-        let signs = jwk.common.public_key_use.as_ref().is_none_or(|usage| *usage == PublicKeyUse::Signature);
-        let key = DecodingKey::from_jwk(&jwk).ok().filter(|_| is_for && signs)?;
+        let algorithm_matches = jwk.common.key_algorithm.is_none_or(|declared| declared == algorithm.into());
+        let is_signing_key = jwk.common.public_key_use.as_ref().is_none_or(|usage| *usage == PublicKeyUse::Signature);
+        let key = DecodingKey::from_jwk(&jwk).ok().filter(|_| algorithm_matches && is_signing_key)?;
         Some(Self { id: jwk.common.key_id, algorithm, key, material: jwk.algorithm })
     }
 }
@@ -246,52 +249,54 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_that_stays_is_the_same_and_one_that_is_gone_ends_what_it_signed() {
+    fn reload_keeps_unchanged_keys_and_drops_removed_ones() {
         let (a, b) = (Signer::new("a"), Signer::new("b"));
-        let keys = PublicKeys::none();
-        assert_eq!(keys.find(Some("a")).err(), Some(BadToken::NotYet));
-        keys.take(&testing::set(&[&a, &b])).expect("a set");
+        let keys = PublicKeys::empty();
+        assert_eq!(keys.find(Some("a")).err(), Some(TokenError::NotReady));
+        keys.replace(&testing::jwks(&[&a, &b])).expect("a valid JWKS");
         let [first, second]: [Weak<PublicKey>; 2] =
-            ["a", "b"].map(|id| Arc::downgrade(&keys.find(Some(id)).expect("known")));
-        let mut renewed = b.public();
+            ["a", "b"].map(|id| Arc::downgrade(&keys.find(Some(id)).expect("the key is loaded")));
+        let mut renewed = b.public_jwk();
         renewed["x5t"] = "another certificate of the same key".into();
-        keys.take(json!({ "keys": [renewed] }).to_string().as_bytes()).expect("a set");
+        keys.replace(json!({ "keys": [renewed] }).to_string().as_bytes()).expect("a valid JWKS");
         assert_eq!((first.strong_count(), second.strong_count()), (0, 1));
-        assert!(matches!(keys.take(b"<html>"), Err(BadJwks::Form(_))));
-        assert_eq!(second.strong_count(), 1, "what cannot be read changes nothing");
-        assert!(keys.find(None).is_ok(), "there is but one");
-        assert!(matches!(keys.take(b"{\"keys\": []}"), Err(BadJwks::None)));
-        assert_eq!(second.strong_count(), 0, "an empty set says that no key is good");
+        assert!(matches!(keys.replace(b"<html>"), Err(JwksError::Malformed(_))));
+        assert_eq!(second.strong_count(), 1, "a malformed JWKS should not change the keys");
+        assert!(keys.find(None).is_ok(), "the only key should match without an ID");
+        assert!(matches!(keys.replace(b"{\"keys\": []}"), Err(JwksError::NoUsableKeys)));
+        assert_eq!(second.strong_count(), 0, "an empty JWKS should drop all keys");
     }
 
     #[test]
-    fn keys_for_anything_but_these_signatures_are_left_out() {
+    fn ignores_unsupported_keys() {
         let signer = Signer::new("a");
-        let with = |name: &str, value: &str| {
-            let mut key = signer.public();
+        let accepts = |name: &str, value: &str| {
+            let mut key = signer.public_jwk();
             key[name] = value.into();
-            PublicKey::read(key).is_some()
+            PublicKey::from_jwk(key).is_some()
         };
-        assert!(with("use", "sig") && with("alg", "ES256"));
-        assert!(!with("use", "enc") && !with("alg", "ES384") && !with("crv", "P-384") && !with("kty", "oct"));
+        assert!(accepts("use", "sig") && accepts("alg", "ES256"));
+        assert!(
+            !accepts("use", "enc") && !accepts("alg", "ES384") && !accepts("crv", "P-384") && !accepts("kty", "oct")
+        );
     }
 
     #[tokio::test]
-    async fn a_file_that_is_not_there_or_too_large_is_refused_at_the_start() {
-        assert!(matches!(PublicKeys::open("/nowhere/keys.json", Path::new("")).await, Err(BadJwks::File(..))));
+    async fn open_rejects_missing_or_oversized_file() {
+        assert!(matches!(PublicKeys::open("/nowhere/keys.json", Path::new("")).await, Err(JwksError::File(..))));
         let file = tempfile::NamedTempFile::new().expect("a file");
         std::fs::write(file.path(), vec![b' '; MAX_BYTES as usize + 1]).expect("written");
         assert!(matches!(
             PublicKeys::open(&file.path().display().to_string(), Path::new("")).await,
-            Err(BadJwks::TooLarge)
+            Err(JwksError::TooLarge)
         ));
     }
 
     #[tokio::test]
-    async fn keys_are_fetched_and_what_is_too_long_is_not_read_to_its_end() {
+    async fn fetch_returns_keys_and_rejects_oversized_body() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-        let address = format!("http://{}", listener.local_addr().expect("bound"));
-        let set = testing::set(&[&Signer::new("a")]);
+        let url = format!("http://{}", listener.local_addr().expect("bound"));
+        let set = testing::jwks(&[&Signer::new("a")]);
         let served = set.clone();
         let app = axum::Router::new()
             .route("/keys", axum::routing::get(async move || served))
@@ -299,8 +304,8 @@ mod tests {
         tokio::spawn(async move { axum::serve(listener, app).await });
         let _ = rustls::crypto::ring::default_provider().install_default();
         let client = reqwest::Client::new();
-        assert_eq!(fetch(&client, &format!("{address}/keys")).await.expect("fetched"), set);
-        assert!(matches!(fetch(&client, &format!("{address}/endless")).await, Err(BadJwks::TooLarge)));
-        assert!(matches!(fetch(&client, &format!("{address}/nothing")).await, Err(BadJwks::Address(_))));
+        assert_eq!(fetch(&client, &format!("{url}/keys")).await.expect("fetched"), set);
+        assert!(matches!(fetch(&client, &format!("{url}/endless")).await, Err(JwksError::TooLarge)));
+        assert!(matches!(fetch(&client, &format!("{url}/nothing")).await, Err(JwksError::Url(_))));
     }
 }

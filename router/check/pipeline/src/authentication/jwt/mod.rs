@@ -1,8 +1,9 @@
-//! Tokens (JWT) as a second way in: a company's own login service signs them, and each router reads its public keys (JWKS).
+//! JWT authentication, an alternative to API keys. A company's identity provider signs the tokens, and each router
+//! loads its public keys (JWKS).
 //!
-//! A token says who calls, for which tenant and in which of the six roles; after that it is a key like any other, but that nobody can
-//! take it back: it ends by itself, or with the key that it is signed with. [`keys`] are the public keys and where they come from,
-//! [`signature`] is how signatures are checked, and [`oidc`] is how the console's users get their tokens.
+//! A token names the client, its tenants and its roles. It then works like an API key, but it cannot be revoked: it is
+//! valid until it expires or its signing key is removed. [`keys`] loads the public keys, [`signature`] verifies
+//! signatures, and [`oidc`] obtains tokens for the console's users.
 
 mod claims;
 mod keys;
@@ -22,23 +23,24 @@ use serde::{Deserialize, Serialize};
 
 pub use self::claims::TokenTenants;
 use self::claims::{Claims, parse_role};
-pub use self::keys::{BadJwks, PublicKey, PublicKeys};
+pub use self::keys::{JwksError, PublicKey, PublicKeys};
 use self::oidc::Provider;
 pub use self::oidc::{Credentials, Endpoints, Grant, SignIn, SignInError};
 pub use super::identity::Identity;
 
-/// How much clocks may differ, milliseconds: so much later a token ends, and so much sooner it begins.
+/// The allowed clock skew. A token is accepted this long before `nbf` and after `exp`.
 const LEEWAY_MS: u64 = 10_000;
 
-/// What can be set about tokens.
+/// Settings for JWT authentication.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct JwtOptions {
-    /// The public keys of whoever signs tokens, as a JSON Web Key Set: a file, or an address with https. Without one no token is taken.
+    /// The issuer's public keys, as a JSON Web Key Set: a file path or an https URL. If it is empty, tokens are not
+    /// accepted.
     pub jwks: String,
-    /// Who must have made a token: its claim `iss`.
+    /// The required value of the `iss` claim.
     pub issuer: String,
-    /// For whom it must be: one of its claims `aud`.
+    /// A value that the `aud` claim must contain.
     pub audience: String,
     /// The claim with the roles: a space-separated string, an array, or an object's keys. Dots select a nested claim.
     pub role_claim: String,
@@ -62,78 +64,78 @@ pub struct JwtOptions {
     pub authorization_params: BTreeMap<String, String>,
 }
 
-/// Knows callers by their tokens.
-pub struct Tokens {
+/// Verifies JWTs against the issuer's public keys.
+pub struct TokenVerifier {
     options: JwtOptions,
     keys: PublicKeys,
     provider: Provider,
 }
 
-/// What a token says.
+/// The contents of a verified token.
 #[derive(Debug)]
 pub struct Token {
-    /// Who calls.
+    /// The client's name for the audit log.
     pub subject: String,
     /// The user's name, if the token was issued to the console.
     pub user: Option<String>,
-    /// What for.
+    /// The token's first role.
     pub role: Role,
-    /// Its further roles.
+    /// Any additional roles.
     pub other_roles: Vec<Role>,
-    /// For which tenants.
+    /// The tenants that the token can access.
     pub tenants: TokenTenants,
-    /// Until when, milliseconds since 1970.
+    /// The expiry time, including the leeway, in Unix milliseconds.
     pub expires_ms: u64,
-    /// As long as the key is known that it is signed with.
+    /// The signing key. The token becomes invalid when this key is dropped from the JWKS.
     pub signed_by: Weak<PublicKey>,
 }
 
-/// Why a token is refused.
+/// Why a token was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadToken {
-    /// It is none, or lacks what it must say.
+pub enum TokenError {
+    /// It is not a JWT, or lacks a required claim.
     #[error("invalid token: expected a JWT that is signed with RS256 or ES256 and has an `exp` claim")]
-    Form,
-    /// No key is known yet.
+    Malformed,
+    /// This router has not loaded the signing keys or the catalog yet.
     #[error("this router has not loaded the token signing keys (JWKS) yet; retry shortly")]
-    NotYet,
-    /// Whoever signed it is not known.
+    NotReady,
+    /// The signing key is not in the JWKS.
     #[error("this token is signed with a key that is not in the router's JWKS")]
-    Signer,
-    /// Somebody else signed it, or changed it.
+    UnknownSigner,
+    /// The token was forged or modified.
     #[error("this token's signature is invalid")]
-    Signature,
-    /// It was made by or for somebody else.
+    InvalidSignature,
+    /// The `iss` or `aud` claim does not match the settings.
     #[error("this token's issuer or audience does not match jwt.issuer or jwt.audience")]
-    Elsewhere,
-    /// It begins later.
+    WrongIssuerOrAudience,
+    /// The `nbf` claim is in the future.
     #[error("this token is not valid yet")]
-    Early,
-    /// It is over.
+    NotYetValid,
+    /// The `exp` claim is in the past.
     #[error("this token has expired")]
-    Ended,
-    /// It says not what its caller may do.
+    Expired,
+    /// The token has no recognized role.
     #[error(
         "this token has no known role; its role claim needs admin, compliance, telephony, security, operator, reader, or a name in jwt.role_map"
     )]
-    Role,
-    /// It says two things about whom it is for.
+    NoRole,
+    /// The token has a tenant claim, but only cluster-wide roles.
     #[error("this token is cluster-wide, so it must not have a tenant claim")]
-    Reach,
-    /// There is no such tenant.
+    ConflictingScope,
+    /// None of the token's tenants exists.
     #[error("the tenant named in this token does not exist")]
-    Tenant,
-    /// It names no tenant, and there are several.
+    UnknownTenant,
+    /// The token names no tenant, and the cluster has several.
     #[error(
         "this token has no tenant claim, and the cluster has several tenants; add the claim, or set jwt.fallback_tenant"
     )]
     NoTenant,
-    /// The request does not choose among its tenants.
+    /// The token has several tenants, and the request does not select one of them.
     #[error("this token is for several tenants; the header x-dnc-tenant must name one of them")]
     SeveralTenants,
     /// It is not an access token.
     #[error("this is a logout or security event token; send an access token")]
-    Event,
+    SecurityEvent,
 }
 
 // === impl JwtOptions ===
@@ -159,14 +161,14 @@ impl Default for JwtOptions {
 }
 
 impl JwtOptions {
-    /// What is wrong with them.
-    pub fn fault(&self) -> Option<&'static str> {
-        let needed = [&self.issuer, &self.audience, &self.role_claim, &self.tenant_claim];
+    /// Describes the first invalid setting, if there is one.
+    pub fn validation_error(&self) -> Option<&'static str> {
+        let required = [&self.issuer, &self.audience, &self.role_claim, &self.tenant_claim];
         match self.jwks.as_str() {
             "" if !self.client_id.is_empty() => Some("client_id requires jwks to be set"),
             "" => None,
-            address if address.starts_with("http://") => Some("jwks must be a file path or an https:// URL"),
-            _ if needed.into_iter().any(String::is_empty) => {
+            url if url.starts_with("http://") => Some("jwks must be a file path or an https:// URL"),
+            _ if required.into_iter().any(String::is_empty) => {
                 Some("jwks requires issuer, audience, role_claim and tenant_claim to be set")
             }
             _ if self.role_map.values().any(|role| parse_role(role).is_none()) => Some(
@@ -182,10 +184,10 @@ impl JwtOptions {
     }
 }
 
-// === impl Tokens ===
+// === impl TokenVerifier ===
 
-impl Tokens {
-    /// Knows callers by tokens that are signed with these keys.
+impl TokenVerifier {
+    /// Creates a verifier for tokens that are signed with `keys`.
     pub fn new(options: JwtOptions, keys: PublicKeys) -> Self {
         signature::install();
         Self { options, keys, provider: Provider::default() }
@@ -196,40 +198,40 @@ impl Tokens {
         (!self.options.client_id.is_empty()).then_some(SignIn(self))
     }
 
-    /// Whether what a caller shows is meant as a token: no API key has a dot.
-    pub fn is_meant(shown: &[u8]) -> bool {
-        shown.contains(&b'.')
+    /// Whether a credential should be treated as a JWT. API keys never contain a dot.
+    pub fn looks_like_jwt(credential: &[u8]) -> bool {
+        credential.contains(&b'.')
     }
 
-    /// Reads a token, and looks whether it is good.
-    pub fn read(&self, token: &[u8], now_ms: u64) -> Result<Token, BadToken> {
-        let header = decode_header(token).map_err(|_| BadToken::Form)?;
+    /// Verifies a token's signature and claims.
+    pub fn verify(&self, token: &[u8], now_ms: u64) -> Result<Token, TokenError> {
+        let header = decode_header(token).map_err(|_| TokenError::Malformed)?;
         let key = self.keys.find(header.kid.as_deref())?;
-        // The key says how it signs, and never the token.
+        // The algorithm comes from the key, never from the token's header.
         let mut validation = Validation::new(key.algorithm);
         validation.set_issuer(&[&self.options.issuer]);
         validation.set_audience(&[&self.options.audience]);
         validation.set_required_spec_claims(&["iss", "aud"]);
-        // By the cluster's clock, as all else: below.
+        // Expiry is validated below, against the cluster's clock.
         validation.validate_exp = false;
-        let claims = decode::<Claims>(token, &key.key, &validation).map_err(|why| match why.kind() {
-            ErrorKind::InvalidSignature | ErrorKind::InvalidAlgorithm => BadToken::Signature,
-            ErrorKind::InvalidIssuer | ErrorKind::InvalidAudience => BadToken::Elsewhere,
-            _ => BadToken::Form,
+        let claims = decode::<Claims>(token, &key.key, &validation).map_err(|error| match error.kind() {
+            ErrorKind::InvalidSignature | ErrorKind::InvalidAlgorithm => TokenError::InvalidSignature,
+            ErrorKind::InvalidIssuer | ErrorKind::InvalidAudience => TokenError::WrongIssuerOrAudience,
+            _ => TokenError::Malformed,
         })?;
         let claims = claims.claims;
         if claims.is_event() || header.typ.is_some_and(|kind| kind.to_ascii_lowercase().ends_with("logout+jwt")) {
-            return Err(BadToken::Event);
+            return Err(TokenError::SecurityEvent);
         }
         let expires_ms = claims.expires_ms().saturating_add(LEEWAY_MS);
         if expires_ms <= now_ms {
-            return Err(BadToken::Ended);
+            return Err(TokenError::Expired);
         }
-        if claims.begins_ms() > now_ms.saturating_add(LEEWAY_MS) {
-            return Err(BadToken::Early);
+        if claims.not_before_ms() > now_ms.saturating_add(LEEWAY_MS) {
+            return Err(TokenError::NotYetValid);
         }
-        let (roles, tenants) = claims.rights(&self.options)?;
-        let (&role, other_roles) = roles.split_first().ok_or(BadToken::Role)?;
+        let (roles, tenants) = claims.roles_and_tenants(&self.options)?;
+        let (&role, other_roles) = roles.split_first().ok_or(TokenError::NoRole)?;
         let (subject, signed_by) = (claims.subject(&self.options), Arc::downgrade(&key));
         let user = claims.user(&self.options);
         Ok(Token { subject, user, role, other_roles: other_roles.into(), tenants, expires_ms, signed_by })
@@ -245,166 +247,180 @@ mod tests {
 
     const NOW_MS: u64 = 1_800_000_000_000;
 
-    fn claims(more: Value) -> Value {
+    fn claims(overrides: Value) -> Value {
         let mut claims = json!({
             "iss": "login", "aud": ["other", "dnc"], "sub": "alice", "exp": NOW_MS / 1_000 + 60, "dnc_role": "telephony",
         });
-        claims.as_object_mut().expect("an object").extend(more.as_object().expect("an object").clone());
+        claims.as_object_mut().expect("an object").extend(overrides.as_object().expect("an object").clone());
         claims
     }
 
-    fn refused(tokens: &Tokens, token: &str) -> BadToken {
-        tokens.read(token.as_bytes(), NOW_MS).expect_err("refused")
+    fn rejection(verifier: &TokenVerifier, token: &str) -> TokenError {
+        verifier.verify(token.as_bytes(), NOW_MS).expect_err("the token should be rejected")
     }
 
     #[test]
-    fn a_token_says_who_calls_for_whom_and_until_when() {
+    fn token_yields_subject_role_tenants_and_expiry() {
         let signer = Signer::new("a");
-        let tokens = testing::tokens(&[&signer]);
-        let read = |more| tokens.read(signer.sign(&claims(more)).as_bytes(), NOW_MS).expect("good");
-        let token = read(json!({"dnc_tenant": "acme"}));
+        let verifier = testing::verifier(&[&signer]);
+        let verify =
+            |overrides| verifier.verify(signer.sign(&claims(overrides)).as_bytes(), NOW_MS).expect("a valid token");
+        let token = verify(json!({"dnc_tenant": "acme"}));
         assert_eq!((token.subject.as_str(), token.role), ("alice", Role::Telephony));
         assert_eq!(
             (token.tenants, token.expires_ms),
             (TokenTenants::OneOf(vec!["acme".into()]), NOW_MS + 60_000 + LEEWAY_MS)
         );
-        assert_eq!(read(json!({})).tenants, TokenTenants::Unnamed, "no tenant is not the whole cluster");
-        let token = read(json!({"dnc_role": ["staff", "whole-cluster:admin"]}));
+        assert_eq!(verify(json!({})).tenants, TokenTenants::Unnamed, "a missing tenant claim is not cluster-wide");
+        let token = verify(json!({"dnc_role": ["staff", "whole-cluster:admin"]}));
         assert_eq!((token.role, token.tenants), (Role::Admin, TokenTenants::All));
     }
 
     #[test]
-    fn roles_and_tenants_are_read_in_the_forms_that_identity_providers_use() {
+    fn parses_common_role_and_tenant_claim_formats() {
         let signer = Signer::new("a");
-        let mut tokens = testing::tokens(&[&signer]);
-        let read = |tokens: &Tokens, more| tokens.read(signer.sign(&claims(more)).as_bytes(), NOW_MS);
-        let of = |names: &[&str]| TokenTenants::OneOf(names.iter().map(|name| (*name).into()).collect());
-        let token = read(&tokens, json!({"dnc_role": "openid reader  security", "dnc_tenant": {"east": {"id": "7"}}}))
-            .expect("good");
-        assert_eq!((token.role, token.other_roles, token.tenants), (Role::Reader, vec![Role::Security], of(&["east"])));
+        let mut verifier = testing::verifier(&[&signer]);
+        let verify =
+            |verifier: &TokenVerifier, overrides| verifier.verify(signer.sign(&claims(overrides)).as_bytes(), NOW_MS);
+        let one_of = |names: &[&str]| TokenTenants::OneOf(names.iter().map(|name| (*name).into()).collect());
+        let token =
+            verify(&verifier, json!({"dnc_role": "openid reader  security", "dnc_tenant": {"east": {"id": "7"}}}))
+                .expect("a valid token");
         assert_eq!(
-            read(&tokens, json!({"dnc_tenant": ["/west", "east"]})).expect("good").tenants,
-            of(&["east", "west"])
+            (token.role, token.other_roles, token.tenants),
+            (Role::Reader, vec![Role::Security], one_of(&["east"]))
+        );
+        assert_eq!(
+            verify(&verifier, json!({"dnc_tenant": ["/west", "east"]})).expect("a valid token").tenants,
+            one_of(&["east", "west"])
         );
         let mixed = json!({"dnc_role": ["admin", "whole-cluster:reader"]});
-        let token = read(&tokens, mixed).expect("good");
+        let token = verify(&verifier, mixed).expect("a valid token");
         assert_eq!((token.role, token.other_roles, token.tenants), (Role::Reader, vec![], TokenTenants::All));
 
-        tokens.options.role_map.insert("Floor Leads".into(), "compliance".into());
-        (tokens.options.fallback_tenant, tokens.options.subject_claim) = ("east".into(), "email".into());
-        let token = read(&tokens, json!({"dnc_role": "Floor Leads", "email": "lead@example.com"})).expect("good");
+        verifier.options.role_map.insert("Floor Leads".into(), "compliance".into());
+        (verifier.options.fallback_tenant, verifier.options.subject_claim) = ("east".into(), "email".into());
+        let token =
+            verify(&verifier, json!({"dnc_role": "Floor Leads", "email": "lead@example.com"})).expect("a valid token");
         assert_eq!(
             (token.role, token.tenants, token.subject.as_str()),
-            (Role::Compliance, of(&["east"]), "lead@example.com")
+            (Role::Compliance, one_of(&["east"]), "lead@example.com")
         );
-        assert_eq!(read(&tokens, json!({"dnc_role": "admin"})).err(), Some(BadToken::Role), "only mapped names count");
+        assert_eq!(
+            verify(&verifier, json!({"dnc_role": "admin"})).err(),
+            Some(TokenError::NoRole),
+            "only mapped names count"
+        );
     }
 
     #[test]
     fn only_a_token_that_was_issued_to_the_console_has_a_user() {
         let signer = Signer::new("a");
-        let mut tokens = testing::tokens(&[&signer]);
-        let user =
-            |tokens: &Tokens, more| tokens.read(signer.sign(&claims(more)).as_bytes(), NOW_MS).expect("good").user;
-        assert_eq!(user(&tokens, json!({"azp": ""})), None);
-        tokens.options.client_id = "dnc".into();
-        assert_eq!(user(&tokens, json!({"azp": "dialer"})), None, "a service's token has the same audience");
-        assert_eq!(user(&tokens, json!({})).as_deref(), Some("alice"), "an ID token");
+        let mut verifier = testing::verifier(&[&signer]);
+        let user = |verifier: &TokenVerifier, overrides| {
+            verifier.verify(signer.sign(&claims(overrides)).as_bytes(), NOW_MS).expect("a valid token").user
+        };
+        assert_eq!(user(&verifier, json!({"azp": ""})), None);
+        verifier.options.client_id = "dnc".into();
+        assert_eq!(user(&verifier, json!({"azp": "dialer"})), None, "a service's token has the same audience");
+        assert_eq!(user(&verifier, json!({})).as_deref(), Some("alice"), "an ID token");
         let named = json!({"client_id": "dnc", "email": "alice@example.com", "name": "Alice"});
-        assert_eq!(user(&tokens, named.clone()).as_deref(), Some("alice@example.com"));
-        tokens.options.subject_claim = "name".into();
-        assert_eq!(user(&tokens, named).as_deref(), Some("Alice"));
+        assert_eq!(user(&verifier, named.clone()).as_deref(), Some("alice@example.com"));
+        verifier.options.subject_claim = "name".into();
+        assert_eq!(user(&verifier, named).as_deref(), Some("Alice"));
     }
 
     #[test]
-    fn times_are_kept_within_what_clocks_differ() {
+    fn exp_and_nbf_allow_for_clock_skew() {
         let signer = Signer::new("a");
-        let tokens = testing::tokens(&[&signer]);
+        let verifier = testing::verifier(&[&signer]);
         let now = NOW_MS / 1_000;
-        for (more, expected) in [
+        for (overrides, expected) in [
             (json!({"exp": now - 9}), None),
-            (json!({"exp": now - 10}), Some(BadToken::Ended)),
+            (json!({"exp": now - 10}), Some(TokenError::Expired)),
             (json!({"exp": now as f64 + 0.5}), None),
-            (json!({"exp": -1}), Some(BadToken::Ended)),
+            (json!({"exp": -1}), Some(TokenError::Expired)),
             (json!({"nbf": now + 10}), None),
-            (json!({"nbf": now + 11}), Some(BadToken::Early)),
-            (json!({"exp": "soon"}), Some(BadToken::Form)),
-            (json!({"exp": null}), Some(BadToken::Form)),
+            (json!({"nbf": now + 11}), Some(TokenError::NotYetValid)),
+            (json!({"exp": "soon"}), Some(TokenError::Malformed)),
+            (json!({"exp": null}), Some(TokenError::Malformed)),
         ] {
-            let outcome = tokens.read(signer.sign(&claims(more.clone())).as_bytes(), NOW_MS);
-            assert_eq!(outcome.err(), expected, "{more}");
+            let outcome = verifier.verify(signer.sign(&claims(overrides.clone())).as_bytes(), NOW_MS);
+            assert_eq!(outcome.err(), expected, "{overrides}");
         }
     }
 
     #[test]
-    fn what_others_signed_or_changed_or_did_not_sign_is_refused() {
-        let (signer, stranger) = (Signer::new("a"), Signer::new("b"));
-        let tokens = testing::tokens(&[&signer]);
-        let good = signer.sign(&claims(json!({})));
-        assert_eq!(refused(&tokens, &stranger.sign(&claims(json!({})))), BadToken::Signer);
-        // One that gives itself the name of the other.
-        assert_eq!(refused(&tokens, &Signer::new("a").sign(&claims(json!({})))), BadToken::Signature);
+    fn rejects_forged_tampered_and_unsigned_tokens() {
+        let (signer, unknown_signer) = (Signer::new("a"), Signer::new("b"));
+        let verifier = testing::verifier(&[&signer]);
+        let valid = signer.sign(&claims(json!({})));
+        assert_eq!(rejection(&verifier, &unknown_signer.sign(&claims(json!({})))), TokenError::UnknownSigner);
+        // A different key with the same key ID.
+        assert_eq!(rejection(&verifier, &Signer::new("a").sign(&claims(json!({})))), TokenError::InvalidSignature);
         let admin = testing::encode(&claims(json!({"dnc_role": "whole-cluster:admin"})));
-        let parts: Vec<&str> = good.split('.').collect();
-        assert_eq!(refused(&tokens, &format!("{}.{admin}.{}", parts[0], parts[2])), BadToken::Signature);
-        // Without a signature; with one by HMAC whose secret is the public key; with that of another kind of key.
-        for (algorithm, expected) in
-            [("none", BadToken::Form), ("HS256", BadToken::Signature), ("RS256", BadToken::Signature)]
-        {
+        let parts: Vec<&str> = valid.split('.').collect();
+        assert_eq!(rejection(&verifier, &format!("{}.{admin}.{}", parts[0], parts[2])), TokenError::InvalidSignature);
+        // No signature, an HMAC that uses the public key as its secret, and the algorithm of another key type.
+        for (algorithm, expected) in [
+            ("none", TokenError::Malformed),
+            ("HS256", TokenError::InvalidSignature),
+            ("RS256", TokenError::InvalidSignature),
+        ] {
             let header = testing::encode(&json!({"alg": algorithm, "kid": "a"}));
             let message = format!("{header}.{admin}");
             for signature in ["", parts[2], &signer.hmac(&message)] {
-                assert_eq!(refused(&tokens, &format!("{message}.{signature}")), expected, "{algorithm}");
+                assert_eq!(rejection(&verifier, &format!("{message}.{signature}")), expected, "{algorithm}");
             }
         }
         for bad in ["", ".", "..", "a.b.c", "dnck_1.2"] {
-            assert_eq!(refused(&tokens, bad), BadToken::Form, "{bad}");
+            assert_eq!(rejection(&verifier, bad), TokenError::Malformed, "{bad}");
         }
     }
 
     #[test]
-    fn tokens_for_others_and_of_roles_that_there_are_not_are_refused() {
+    fn rejects_wrong_issuer_audience_or_role() {
         let signer = Signer::new("a");
-        let tokens = testing::tokens(&[&signer]);
-        for (more, expected) in [
-            (json!({"iss": "another"}), BadToken::Elsewhere),
-            (json!({"aud": "another"}), BadToken::Elsewhere),
-            (json!({"aud": null}), BadToken::Form),
-            (json!({"dnc_role": null}), BadToken::Role),
-            (json!({"dnc_role": "root"}), BadToken::Role),
-            (json!({"events": {"http://schemas.openid.net/event/backchannel-logout": {}}}), BadToken::Event),
-            (json!({"dnc_role": "whole-cluster:admin", "dnc_tenant": "acme"}), BadToken::Reach),
+        let verifier = testing::verifier(&[&signer]);
+        for (overrides, expected) in [
+            (json!({"iss": "another"}), TokenError::WrongIssuerOrAudience),
+            (json!({"aud": "another"}), TokenError::WrongIssuerOrAudience),
+            (json!({"aud": null}), TokenError::Malformed),
+            (json!({"dnc_role": null}), TokenError::NoRole),
+            (json!({"dnc_role": "root"}), TokenError::NoRole),
+            (json!({"events": {"http://schemas.openid.net/event/backchannel-logout": {}}}), TokenError::SecurityEvent),
+            (json!({"dnc_role": "whole-cluster:admin", "dnc_tenant": "acme"}), TokenError::ConflictingScope),
         ] {
-            assert_eq!(refused(&tokens, &signer.sign(&claims(more.clone()))), expected, "{more}");
+            assert_eq!(rejection(&verifier, &signer.sign(&claims(overrides.clone()))), expected, "{overrides}");
         }
     }
 
     #[test]
-    fn a_token_that_is_signed_with_rsa_is_read() {
-        let tokens = testing::tokens_of(testing::RSA_KEYS);
-        let token = tokens.read(testing::RSA_TOKEN.as_bytes(), NOW_MS).expect("good");
+    fn verifies_rs256_token() {
+        let verifier = testing::verifier_from_jwks(testing::RSA_KEYS);
+        let token = verifier.verify(testing::RSA_TOKEN.as_bytes(), NOW_MS).expect("a valid token");
         assert_eq!((token.subject.as_str(), token.role), ("alice", Role::Reader));
-        let changed = testing::RSA_TOKEN.replace(".ey", ".eY");
-        assert_ne!(tokens.read(changed.as_bytes(), NOW_MS).err(), None);
+        let tampered = testing::RSA_TOKEN.replace(".ey", ".eY");
+        assert_ne!(verifier.verify(tampered.as_bytes(), NOW_MS).err(), None);
     }
 
     #[test]
-    fn settings_that_let_nobody_in_or_too_many_are_named() {
+    fn rejects_incomplete_or_insecure_settings() {
         let options = |jwks: &str, issuer: &str| JwtOptions {
             jwks: jwks.into(),
             issuer: issuer.into(),
             audience: "dnc".into(),
             ..JwtOptions::default()
         };
-        assert_eq!(JwtOptions::default().fault(), None);
-        assert_eq!(options("/keys.json", "login").fault(), None);
-        assert!(options("/keys.json", "").fault().is_some());
-        assert!(options("http://login/keys", "login").fault().is_some());
+        assert_eq!(JwtOptions::default().validation_error(), None);
+        assert_eq!(options("/keys.json", "login").validation_error(), None);
+        assert!(options("/keys.json", "").validation_error().is_some());
+        assert!(options("http://login/keys", "login").validation_error().is_some());
         let console = |jwks, issuer| JwtOptions { client_id: "console".into(), ..options(jwks, issuer) };
-        assert_eq!(console("/keys.json", "https://login").fault(), None);
-        assert!(console("", "https://login").fault().is_some());
-        assert!(console("/keys.json", "login").fault().is_some());
+        assert_eq!(console("/keys.json", "https://login").validation_error(), None);
+        assert!(console("", "https://login").validation_error().is_some());
+        assert!(console("/keys.json", "login").validation_error().is_some());
         let secret = JwtOptions { client_secret_file: "/nowhere".into(), ..console("/keys.json", "https://login") };
-        assert!(secret.fault().is_some());
+        assert!(secret.validation_error().is_some());
     }
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_clock::now_ms;
-use dnc_core::failure::{Failure, Kind};
+use dnc_core::failure::{Failure, FailureKind};
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use parking_lot::Mutex;
 use reqwest::header::{ACCEPT, CONTENT_TYPE};
@@ -17,8 +17,8 @@ use serde::Deserialize;
 use tokio::sync::{OnceCell, Semaphore};
 use tokio::time::Instant;
 
-use super::keys::{body, causes, https_client};
-use super::{BadToken, Tokens};
+use super::keys::{error_chain, https_client, read_body};
+use super::{TokenError, TokenVerifier};
 
 /// How long the provider's metadata is reused.
 const METADATA_TTL: Duration = Duration::from_secs(300);
@@ -35,9 +35,9 @@ pub(super) struct Provider {
 }
 
 /// The operations of a sign-in.
-pub struct SignIn<'a>(pub(super) &'a Tokens);
+pub struct SignIn<'a>(pub(super) &'a TokenVerifier);
 
-/// What a browser needs to start and to end a sign-in.
+/// The URLs and parameters that a browser needs to sign in and out.
 #[derive(Debug)]
 pub struct Endpoints {
     /// The provider's sign-in page.
@@ -48,7 +48,7 @@ pub struct Endpoints {
     pub end_session: Option<String>,
 }
 
-/// What is exchanged for tokens.
+/// An OAuth grant, which is exchanged for tokens.
 pub enum Grant<'a> {
     /// The result of a sign-in.
     Code {
@@ -67,7 +67,7 @@ pub enum Grant<'a> {
 pub struct Credentials {
     /// A token that this router accepts.
     pub token: String,
-    /// The seconds for which it does.
+    /// The token's remaining lifetime in seconds.
     pub expires_in_s: u64,
     /// For renewal.
     pub refresh_token: Option<String>,
@@ -86,7 +86,7 @@ pub enum SignInError {
     Rejected(String),
     /// The provider's tokens are not valid here.
     #[error("the identity provider signed you in, but {0}")]
-    Token(BadToken),
+    Token(TokenError),
     /// Too many requests to the provider are in flight.
     #[error("too many sign-ins are in progress; retry shortly")]
     Busy,
@@ -149,8 +149,9 @@ impl SignIn<'_> {
         };
         let metadata = self.metadata().await?;
         let response = self.post(&metadata, &metadata.token_endpoint, fields).await?;
-        let response = serde_json::from_slice(&response).map_err(|_| unusable("its token response is malformed"))?;
-        self.accept(response, now_ms()).map_err(SignInError::Token)
+        let response =
+            serde_json::from_slice(&response).map_err(|_| provider_error("its token response is malformed"))?;
+        self.select_token(response, now_ms()).map_err(SignInError::Token)
     }
 
     /// Revokes a refresh token (RFC 7009), if the provider supports that.
@@ -162,13 +163,20 @@ impl SignIn<'_> {
     }
 
     /// Uses the access token. If that is opaque or for another API, uses the ID token, which passes only if `audience` is the client ID.
-    fn accept(&self, response: TokenResponse, now_ms: u64) -> Result<Credentials, BadToken> {
+    fn select_token(&self, response: TokenResponse, now_ms: u64) -> Result<Credentials, TokenError> {
         let TokenResponse { access_token, refresh_token, id_token } = response;
-        let read = |text: &String| self.0.read(text.as_bytes(), now_ms).map(|token| (text.clone(), token.expires_ms));
-        let (token, expires_ms) = match (read(&access_token), &id_token) {
-            (Err(BadToken::Form | BadToken::Elsewhere | BadToken::Signature | BadToken::Signer), Some(id_token)) => {
-                read(id_token)?
-            }
+        let verify =
+            |text: &String| self.0.verify(text.as_bytes(), now_ms).map(|token| (text.clone(), token.expires_ms));
+        let (token, expires_ms) = match (verify(&access_token), &id_token) {
+            (
+                Err(
+                    TokenError::Malformed
+                    | TokenError::WrongIssuerOrAudience
+                    | TokenError::InvalidSignature
+                    | TokenError::UnknownSigner,
+                ),
+                Some(id_token),
+            ) => verify(id_token)?,
             (result, _) => result?,
         };
         let expires_in_s = expires_ms.saturating_sub(now_ms + super::LEEWAY_MS) / 1_000;
@@ -185,7 +193,7 @@ impl SignIn<'_> {
         let (status, text) = self.send(self.client().await?.get(&url)).await?;
         let metadata = serde_json::from_slice::<Metadata>(&text).ok().filter(|_| status.is_success());
         let metadata =
-            metadata.ok_or_else(|| unusable(format!("{url} returned no OpenID configuration ({status})")))?;
+            metadata.ok_or_else(|| provider_error(format!("{url} returned no OpenID configuration ({status})")))?;
         let metadata = Arc::new(metadata.validated(issuer)?);
         *self.0.provider.metadata.lock() = Some((Instant::now(), Arc::clone(&metadata)));
         Ok(metadata)
@@ -196,7 +204,7 @@ impl SignIn<'_> {
         let (id, secret) = (self.0.options.client_id.as_str(), self.client_secret().await?);
         let (mut request, mut fields) = (self.client().await?.post(url), fields);
         match &secret {
-            Some(secret) if metadata.takes_basic_auth() => {
+            Some(secret) if metadata.supports_basic_auth() => {
                 let encoded = |text: &str| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
                 request = request.basic_auth(encoded(id), Some(encoded(secret)));
             }
@@ -208,23 +216,30 @@ impl SignIn<'_> {
             self.send(request.header(CONTENT_TYPE, "application/x-www-form-urlencoded").body(form)).await?;
         match (status, serde_json::from_slice::<ErrorResponse>(&text)) {
             _ if status.is_success() => Ok(text),
-            (StatusCode::BAD_REQUEST | StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN, Ok(why)) => {
-                let message = format!("{} {}", why.error, why.error_description);
+            (StatusCode::BAD_REQUEST | StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN, Ok(error)) => {
+                let message = format!("{} {}", error.error, error.error_description);
                 Err(SignInError::Rejected(message.trim().chars().take(MAX_ERROR_CHARS).collect()))
             }
-            _ => Err(unusable(format!("it returned {status}"))),
+            _ => Err(provider_error(format!("it returned {status}"))),
         }
     }
 
     async fn send(&self, request: RequestBuilder) -> Result<(StatusCode, Vec<u8>), SignInError> {
         let _permit = self.0.provider.requests.try_acquire().map_err(|_| SignInError::Busy)?;
-        let response = request.header(ACCEPT, "application/json").send().await.map_err(|why| unusable(causes(&why)))?;
-        Ok((response.status(), body(response).await.map_err(|_| unusable("its response is incomplete or too large"))?))
+        let response = request
+            .header(ACCEPT, "application/json")
+            .send()
+            .await
+            .map_err(|error| provider_error(error_chain(&error)))?;
+        Ok((
+            response.status(),
+            read_body(response).await.map_err(|_| provider_error("its response is incomplete or too large"))?,
+        ))
     }
 
     async fn client(&self) -> Result<&Client, SignInError> {
         let client = self.0.provider.client.get_or_try_init(|| https_client(&self.0.options.ca_file)).await;
-        client.map_err(|why| unusable(causes(&why)))
+        client.map_err(|error| provider_error(error_chain(&error)))
     }
 
     /// Read for each request, so that it can be rotated without a restart.
@@ -234,7 +249,11 @@ impl SignIn<'_> {
             return Ok(None);
         }
         let text = tokio::fs::read_to_string(file).await;
-        Ok(Some(text.map_err(|why| unusable(format!("cannot read jwt.client_secret_file: {why}")))?.trim().to_owned()))
+        Ok(Some(
+            text.map_err(|error| provider_error(format!("cannot read jwt.client_secret_file: {error}")))?
+                .trim()
+                .to_owned(),
+        ))
     }
 }
 
@@ -244,33 +263,35 @@ impl Metadata {
     fn validated(self, issuer: &str) -> Result<Self, SignInError> {
         if self.issuer != issuer {
             let other: String = self.issuer.chars().take(MAX_ERROR_CHARS).collect();
-            return Err(unusable(format!("its issuer is {other}, but jwt.issuer is {issuer}")));
+            return Err(provider_error(format!("its issuer is {other}, but jwt.issuer is {issuer}")));
         }
         // The browser navigates to these.
         let pages = [Some(&self.authorization_endpoint), self.end_session_endpoint.as_ref()];
         if !pages.into_iter().flatten().all(|page| page.starts_with("https://")) {
-            return Err(unusable("its sign-in and sign-out pages must use https"));
+            return Err(provider_error("its sign-in and sign-out pages must use https"));
         }
         Ok(self)
     }
 
-    fn takes_basic_auth(&self) -> bool {
+    fn supports_basic_auth(&self) -> bool {
         let methods = self.token_endpoint_auth_methods_supported.as_ref();
         methods.is_none_or(|methods| methods.iter().any(|method| method == "client_secret_basic"))
     }
 }
 
-fn unusable(why: impl Into<String>) -> SignInError {
-    SignInError::Provider(why.into())
+fn provider_error(reason: impl Into<String>) -> SignInError {
+    SignInError::Provider(reason.into())
 }
 
 impl Failure for SignInError {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FailureKind {
         match self {
-            Self::Provider(_) | Self::Token(BadToken::NotYet | BadToken::Signer) => Kind::Unavailable,
-            Self::Rejected(_) => Kind::Invalid,
-            Self::Token(_) => Kind::Forbidden,
-            Self::Busy => Kind::Exhausted,
+            Self::Provider(_) | Self::Token(TokenError::NotReady | TokenError::UnknownSigner) => {
+                FailureKind::Unavailable
+            }
+            Self::Rejected(_) => FailureKind::Invalid,
+            Self::Token(_) => FailureKind::Forbidden,
+            Self::Busy => FailureKind::Exhausted,
         }
     }
 
@@ -298,36 +319,38 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_id_token_stands_in_only_for_an_access_token_that_is_not_for_this_api() {
+    fn uses_id_token_only_if_access_token_is_not_for_this_api() {
         let signer = Signer::new("a");
-        let tokens = testing::tokens(&[&signer]);
+        let tokens = testing::verifier(&[&signer]);
         let sign = |aud, role| signer.sign(&json!({"iss": "login", "aud": aud, "exp": 1_300, "dnc_role": role}));
-        let accept = |access_token: &str, id_token: &str| {
+        let select = |access_token: &str, id_token: &str| {
             let response = TokenResponse {
                 access_token: access_token.into(),
                 refresh_token: None,
                 id_token: Some(id_token.into()),
             };
-            SignIn(&tokens).accept(response, 1_000_000).map(|it| (it.token, it.expires_in_s))
+            SignIn(&tokens)
+                .select_token(response, 1_000_000)
+                .map(|credentials| (credentials.token, credentials.expires_in_s))
         };
         let (reader, admin) = (sign("dnc", "reader"), sign("dnc", "admin"));
-        assert_eq!(accept(&reader, &admin), Ok((reader.clone(), 300)));
-        assert_eq!(accept("opaque", &reader), Ok((reader.clone(), 300)));
-        assert_eq!(accept(&sign("mail", "admin"), &reader), Ok((reader, 300)));
-        assert_eq!(accept(&sign("dnc", "guest"), &admin), Err(BadToken::Role));
-        assert_eq!(accept("opaque", &sign("console", "admin")), Err(BadToken::Elsewhere));
+        assert_eq!(select(&reader, &admin), Ok((reader.clone(), 300)));
+        assert_eq!(select("opaque", &reader), Ok((reader.clone(), 300)));
+        assert_eq!(select(&sign("mail", "admin"), &reader), Ok((reader, 300)));
+        assert_eq!(select(&sign("dnc", "guest"), &admin), Err(TokenError::NoRole));
+        assert_eq!(select("opaque", &sign("console", "admin")), Err(TokenError::WrongIssuerOrAudience));
     }
 
     #[test]
-    fn metadata_of_another_issuer_or_with_a_page_without_tls_is_rejected() {
+    fn rejects_metadata_with_wrong_issuer_or_http_page() {
         let validate = |issuer: &str, page: &str| {
             let metadata =
                 json!({"issuer": issuer, "authorization_endpoint": page, "token_endpoint": "https://login/t"});
             let metadata: Metadata = serde_json::from_value(metadata).expect("metadata");
-            metadata.validated("https://login").map(drop).map_err(|why| why.to_string())
+            metadata.validated("https://login").map(drop).map_err(|error| error.to_string())
         };
         assert_eq!(validate("https://login", "https://login/auth"), Ok(()));
-        assert!(validate("https://login/", "https://login/auth").is_err_and(|why| why.contains("jwt.issuer")));
-        assert!(validate("https://login", "http://login/auth").is_err_and(|why| why.contains("https")));
+        assert!(validate("https://login/", "https://login/auth").is_err_and(|error| error.contains("jwt.issuer")));
+        assert!(validate("https://login", "http://login/auth").is_err_and(|error| error.contains("https")));
     }
 }

@@ -1,4 +1,4 @@
-//! Signatures of tokens, checked by ring: the one library for such things in this process.
+//! Verifies JWT signatures with `ring`, so that the process needs no second cryptography library.
 
 use jsonwebtoken::crypto::{CryptoProvider, JwtVerifier, KeyUtils};
 use jsonwebtoken::errors::{Error, ErrorKind};
@@ -6,28 +6,28 @@ use jsonwebtoken::signature::{self, Verifier};
 use jsonwebtoken::{Algorithm, DecodingKey, DecodingKeyKind};
 use ring::signature::{ECDSA_P256_SHA256_FIXED, RSA_PKCS1_2048_8192_SHA256, RsaPublicKeyComponents, UnparsedPublicKey};
 
-/// Checks, and signs nothing.
+/// Supports verification only. Signing fails.
 static RING: CryptoProvider = CryptoProvider {
     signer_factory: |_, _| Err(Error::from(ErrorKind::InvalidAlgorithm)),
-    verifier_factory: |algorithm, key| Ok(Box::new(ByRing { algorithm: *algorithm, key: key.clone() })),
+    verifier_factory: |algorithm, key| Ok(Box::new(RingVerifier { algorithm: *algorithm, key: key.clone() })),
     key_utils: KeyUtils::new_unimplemented(),
 };
 
-struct ByRing {
+struct RingVerifier {
     algorithm: Algorithm,
     key: DecodingKey,
 }
 
-/// Has tokens checked here. A second time is as good as the first.
+/// Installs this crypto provider for `jsonwebtoken`. Idempotent.
 pub fn install() {
     let _ = RING.install_default();
 }
 
-// === impl ByRing ===
+// === impl RingVerifier ===
 
-impl Verifier<Vec<u8>> for ByRing {
+impl Verifier<Vec<u8>> for RingVerifier {
     fn verify(&self, message: &[u8], signature: &Vec<u8>) -> Result<(), signature::Error> {
-        let checked = match (self.algorithm, self.key.kind()) {
+        let result = match (self.algorithm, self.key.kind()) {
             (Algorithm::RS256, DecodingKeyKind::RsaModulusExponent { n, e }) => {
                 RsaPublicKeyComponents { n, e }.verify(&RSA_PKCS1_2048_8192_SHA256, message, signature)
             }
@@ -36,11 +36,11 @@ impl Verifier<Vec<u8>> for ByRing {
             }
             _ => Err(ring::error::Unspecified),
         };
-        checked.map_err(|_| signature::Error::new())
+        result.map_err(|_| signature::Error::new())
     }
 }
 
-impl JwtVerifier for ByRing {
+impl JwtVerifier for RingVerifier {
     fn algorithm(&self) -> Algorithm {
         self.algorithm
     }

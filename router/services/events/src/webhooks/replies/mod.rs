@@ -1,8 +1,9 @@
-//! What a text reply means, in English, Spanish or French. Pure.
+//! Classifies a text reply in English, Spanish or French as an opt-out, a possible opt-out, or neither. Does no I/O.
 //!
-//! The law names some words and counts any other reasonable wording (47 CFR 64.1200(a)(10)). A missed opt-out is a violation, and a
-//! wrong one permanently ends a customer's exemptions, so everything in between goes to a person. The phrases in `patterns.txt`
-//! decide what they can. A model that learns from `examples.tsv` judges the rest.
+//! The FCC's rule lists opt-out keywords and also accepts any other reasonable wording (47 CFR 64.1200(a)(10)). A
+//! missed opt-out is a violation, and a false one permanently revokes a customer's exemptions, so ambiguous replies go
+//! to a person for review. The phrases in `patterns.txt` decide the clear cases, and a model trained on `examples.tsv`
+//! scores the rest.
 
 mod model;
 #[cfg(test)]
@@ -16,38 +17,39 @@ use unicode_normalization::char::is_combining_mark;
 
 use self::model::Model;
 
-/// Only the start of a longer message is read, which bounds the work, and it needs at least a review.
+/// A longer message is truncated to bound the work, and is classified as at least `Review`.
 const MAX_CHARS: usize = 8_192;
-/// The scores from which a reply is an opt-out, needs a review, and needs one if it has a word that opt-outs often have.
-const CERTAIN: f32 = 0.95;
-const POSSIBLE: f32 = 0.3;
-const UNLIKELY: f32 = 0.1;
-/// Separates clauses. Unlike a period, it is a word to a regular expression.
+/// Minimum model scores, in order: for an opt-out, for a review, and for a review if the reply has a word that is
+/// common in opt-outs.
+const CERTAIN_SCORE: f32 = 0.95;
+const POSSIBLE_SCORE: f32 = 0.3;
+const UNLIKELY_SCORE: f32 = 0.1;
+/// Separates clauses in normalized text. Unlike a period, it is a regex word character.
 const BREAK: &str = "_";
 /// Emoji that may mean "stop".
-const UNFRIENDLY: [char; 12] = ['🛑', '🖕', '👎', '🚫', '⛔', '❌', '✋', '😡', '🤬', '😠', '🙅', '📵'];
-/// Typos of "stop" that are no other word. The long keywords tolerate any two typos.
+const STOP_EMOJI: [char; 12] = ['🛑', '🖕', '👎', '🚫', '⛔', '❌', '✋', '😡', '🤬', '😠', '🙅', '📵'];
+/// Typos of "stop" that are not real words. `LONG_KEYWORDS` tolerate any 2 typos instead.
 const STOP_TYPOS: [&str; 11] = ["stpo", "sotp", "tsop", "sto", "stip", "stol", "srop", "syop", "dtop", "stob", "st0p"];
-/// Words that people run together. A word comes before any that it starts with.
+/// Words that people type without spaces. A word must come before any word that is its prefix.
 const RUN_TOGETHER: &str = "please pls stop quit dont donot no more calling calls call texting texts text messaging messages contact \
     remove leave alone me it now";
 /// Words that are recognized with two neighboring letters swapped, or with one letter missing or repeated.
-const COMMON: &str = "contact contacting remove delete cancel calling texting messaging messages number sending anymore interested \
+const TYPO_TOLERANT_WORDS: &str = "contact contacting remove delete cancel calling texting messaging messages number sending anymore interested \
     llamar llamen llamando mensajes appeler arretez";
 const LONG_KEYWORDS: [&str; 3] = ["unsubscribe", "desabonner", "desuscribir"];
-/// The starts of their opposites, which are within two typos of them.
-const SUBSCRIBE: [&str; 6] = ["subs", "resub", "susc", "resusc", "reabon", "sabon"];
+/// Prefixes of the opposites of `LONG_KEYWORDS`, which are within 2 typos of them and must not be corrected.
+const SUBSCRIBE_PREFIXES: [&str; 6] = ["subs", "resub", "susc", "resusc", "reabon", "sabon"];
 
-/// What a reply is, from the least to the most restrictive.
+/// The classification of a reply, ordered from least to most restrictive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Meaning {
+pub enum ReplyIntent {
     Other,
-    /// It may be an opt-out.
+    /// A possible opt-out, which a person must review.
     Review,
     OptOut,
 }
 
-/// One expression for each section of `patterns.txt`.
+/// One regex for each section of `patterns.txt`, which describes them.
 struct Patterns {
     reaction: Regex,
     footer: Regex,
@@ -81,7 +83,8 @@ static PATTERNS: LazyLock<Patterns> = LazyLock::new(|| {
         }
     }
     let section = |name: &str| {
-        let (_, patterns) = sections.iter().find(|(own, _)| *own == name).expect("the section exists");
+        let (_, patterns) =
+            sections.iter().find(|(section_name, _)| *section_name == name).expect("the section exists");
         RegexBuilder::new(&format!(r"\b(?:{})\b", patterns.join("|").replace(r"\w", "[a-z0-9]").replace(r"\.", BREAK)))
             .unicode(false)
             .build()
@@ -114,84 +117,88 @@ static MODEL: LazyLock<Model> = LazyLock::new(|| {
     Model::train(examples.map(|(label, text)| (normalize(&text.replace("\\n", "\n")), label == "opt-out")))
 });
 
-impl Meaning {
-    /// Its name in metrics and responses.
+impl ReplyIntent {
+    /// The name used in metrics and API responses.
     pub fn as_str(self) -> &'static str {
         match self {
-            Meaning::Other => "other",
-            Meaning::Review => "review",
-            Meaning::OptOut => "opt_out",
+            ReplyIntent::Other => "other",
+            ReplyIntent::Review => "review",
+            ReplyIntent::OptOut => "opt_out",
         }
     }
 }
 
 /// Classifies a message by its visible text, which is first, and its other parts, such as a button's payload.
-pub fn classify_parts(parts: &[String]) -> Meaning {
-    let of_part = |(at, part): (usize, &String)| match classify(part) {
+pub fn classify_parts(parts: &[String]) -> ReplyIntent {
+    let classify_part = |(index, part): (usize, &String)| match classify(part) {
         // The payload of a button "Cancel appointment" may be "cancel".
-        Meaning::OptOut if at > 0 && without(&PATTERNS.everyday, &normalize(part)).is_empty() => Meaning::Review,
-        meaning => meaning,
+        ReplyIntent::OptOut if index > 0 && strip(&PATTERNS.everyday, &normalize(part)).is_empty() => {
+            ReplyIntent::Review
+        }
+        intent => intent,
     };
-    parts.iter().enumerate().map(of_part).max().unwrap_or(Meaning::Review)
+    parts.iter().enumerate().map(classify_part).max().unwrap_or(ReplyIntent::Review)
 }
 
-/// Classifies a text.
-pub fn classify(text: &str) -> Meaning {
+/// Classifies a single piece of text.
+pub fn classify(text: &str) -> ReplyIntent {
     if let Some((end, _)) = text.char_indices().nth(MAX_CHARS) {
-        return classify(&text[..end]).max(Meaning::Review);
+        return classify(&text[..end]).max(ReplyIntent::Review);
     }
     let patterns = &*PATTERNS;
-    let (own, comment) = without_quotes(text);
-    let full = normalize(&own);
-    let (unsigned, is_quoting) = (without(&patterns.signature, &full), patterns.footer.is_match(full.as_bytes()));
-    let written = without(&patterns.footer, &unsigned);
-    let rest = without(&patterns.harmless, &written);
+    let (own_text, comment) = without_quotes(text);
+    let full = normalize(&own_text);
+    let (without_signature, is_quoting) =
+        (strip(&patterns.signature, &full), patterns.footer.is_match(full.as_bytes()));
+    let body = strip(&patterns.footer, &without_signature);
+    let rest = strip(&patterns.harmless, &body);
     let has = |pattern: &Regex, text: &str| pattern.is_match(text.as_bytes());
-    let is_short = written.split_whitespace().filter(|word| *word != BREAK).count() <= 5;
-    let bare = |clause: &str| {
-        let words = without(&patterns.filler, clause);
-        (has(&patterns.keyword, &words) && !without(&patterns.keyword, &words).contains(char::is_alphanumeric))
+    let is_short = body.split_whitespace().filter(|word| *word != BREAK).count() <= 5;
+    let bare_keyword = |clause: &str| {
+        let words = strip(&patterns.filler, clause);
+        (has(&patterns.keyword, &words) && !strip(&patterns.keyword, &words).contains(char::is_alphanumeric))
             .then(|| has(&patterns.everyday, &words))
     };
     // "Cancel" alone is an opt-out, but as one sentence among many it may be about an order.
-    let keyword = rest.split(BREAK).filter_map(bare).map(|is_everyday| is_short || !is_everyday).max();
+    let keyword = rest.split(BREAK).filter_map(bare_keyword).map(|is_everyday| is_short || !is_everyday).max();
     let (is_request, is_refusal) = (has(&patterns.request, &rest), has(&patterns.refusal, &rest));
-    let (is_hedged, is_limited) = (has(&patterns.hedge, &written), has(&patterns.limit, &written));
-    let is_invited = patterns.invitation.is_match(&patterns.request.replace_all(written.as_bytes(), BREAK.as_bytes()));
-    let wants_calls = has(&patterns.pause, &written)
-        || patterns.callback.is_match(&patterns.request.replace_all(written.as_bytes(), BREAK.as_bytes()));
-    let is_lasting = has(&patterns.lasting, &written);
+    let (is_hedged, is_limited) = (has(&patterns.hedge, &body), has(&patterns.limit, &body));
+    let is_invited = patterns.invitation.is_match(&patterns.request.replace_all(body.as_bytes(), BREAK.as_bytes()));
+    let wants_calls = has(&patterns.pause, &body)
+        || patterns.callback.is_match(&patterns.request.replace_all(body.as_bytes(), BREAK.as_bytes()));
+    let is_lasting = has(&patterns.lasting, &body);
     let is_mentioned = has(&patterns.mention, &rest);
     // A harmless phrase, such as "don't stop", misleads the model, so it is left out unless the model is certain.
-    let score = Some(MODEL.score(&written)).filter(|score| *score >= CERTAIN).unwrap_or_else(|| MODEL.score(&rest));
-    let is_certain = score >= CERTAIN && is_mentioned && is_refusal && rest == written;
-    let is_possible = score >= if is_mentioned { UNLIKELY } else { POSSIBLE } && !rest.is_empty();
+    let score = Some(MODEL.score(&body)).filter(|score| *score >= CERTAIN_SCORE).unwrap_or_else(|| MODEL.score(&rest));
+    let is_certain = score >= CERTAIN_SCORE && is_mentioned && is_refusal && rest == body;
+    let is_possible = score >= if is_mentioned { UNLIKELY_SCORE } else { POSSIBLE_SCORE } && !rest.is_empty();
     // An everyday keyword is clear as part of a request, as in "We moved away last year, remove my number".
-    let is_keyword = keyword.is_some_and(|is_clear| is_clear || (is_request && !is_limited && score >= POSSIBLE));
-    let is_doubtful = has(&patterns.hint, &rest)
-        || (is_hedged && has(&patterns.keyword, &written))
-        || (is_quoting && !written.contains(char::is_alphanumeric))
+    let is_keyword = keyword.is_some_and(|is_clear| is_clear || (is_request && !is_limited && score >= POSSIBLE_SCORE));
+    let is_ambiguous = has(&patterns.hint, &rest)
+        || (is_hedged && has(&patterns.keyword, &body))
+        || (is_quoting && !body.contains(char::is_alphanumeric))
         // The words after a reaction may refer to its quote, as "yes, that" does to a STOP footer.
-        || without(&patterns.signature, &normalize(&comment)).contains(char::is_alphanumeric)
-        || is_near_stop(without(&patterns.filler, &rest).trim_matches(['_', ' ']))
-        || own.contains(UNFRIENDLY)
-        || has_other_script(&own);
+        || strip(&patterns.signature, &normalize(&comment)).contains(char::is_alphanumeric)
+        || is_near_stop(strip(&patterns.filler, &rest).trim_matches(['_', ' ']))
+        || own_text.contains(STOP_EMOJI)
+        || has_non_latin_letters(&own_text);
     match () {
-        () if has(&patterns.threat, &written) => Meaning::OptOut,
-        () if is_keyword && !is_hedged && !is_invited => Meaning::OptOut,
-        () if keyword.is_some() => Meaning::Review,
+        () if has(&patterns.threat, &body) => ReplyIntent::OptOut,
+        () if is_keyword && !is_hedged && !is_invited => ReplyIntent::OptOut,
+        () if keyword.is_some() => ReplyIntent::Review,
         // "Don't call now, try me after 5" and "don't text, call me" still want calls. "Don't call, text me" does not.
-        () if is_request && is_limited && is_invited && wants_calls && !is_doubtful && !is_lasting => Meaning::Other,
-        () if (is_request || is_certain) && (is_limited || is_invited || is_hedged) => Meaning::Review,
-        () if is_request && !is_short && score < UNLIKELY => Meaning::Review,
-        () if is_request || is_certain => Meaning::OptOut,
-        () if is_doubtful || (is_possible && (is_refusal || !is_invited)) => Meaning::Review,
-        () => Meaning::Other,
+        () if is_request && is_limited && is_invited && wants_calls && !is_ambiguous && !is_lasting => {
+            ReplyIntent::Other
+        }
+        () if (is_request || is_certain) && (is_limited || is_invited || is_hedged) => ReplyIntent::Review,
+        () if is_request && !is_short && score < UNLIKELY_SCORE => ReplyIntent::Review,
+        () if is_request || is_certain => ReplyIntent::OptOut,
+        () if is_ambiguous || (is_possible && (is_refusal || !is_invited)) => ReplyIntent::Review,
+        () => ReplyIntent::Other,
     }
 }
 
-/// Whether it has letters that are not Latin.
-fn has_other_script(text: &str) -> bool {
+fn has_non_latin_letters(text: &str) -> bool {
     text.nfkd().any(|letter| letter.is_alphabetic() && letter > '\u{24f}' && !is_combining_mark(letter))
 }
 
@@ -201,7 +208,8 @@ fn is_near_stop(text: &str) -> bool {
     text.starts_with('s') && strsim::damerau_levenshtein(text, "stop") <= typos
 }
 
-/// The text without quoted lines, and without the message that a reaction quotes. Also the part of it that follows a reaction.
+/// Removes quoted lines and the message that a reaction (such as `Liked "..."`) quotes. Returns the sender's own text,
+/// and separately the part of it that follows the reaction.
 fn without_quotes(text: &str) -> (String, String) {
     const QUOTES: [char; 5] = ['"', '“', '”', '«', '»'];
     let lines: Vec<&str> = text.lines().filter(|line| !line.trim_start().starts_with('>')).collect();
@@ -215,11 +223,12 @@ fn without_quotes(text: &str) -> (String, String) {
     }
 }
 
-/// What follows a quote, given the text after its opening mark. The quote may contain others, and so may what follows.
+/// Returns the text after the closing quotation mark, given the text after the opening one. Quotes may be nested, and
+/// more may follow.
 fn after_quote(text: &str) -> &str {
     let (mut depth, mut last) = (1, '"');
-    for (at, letter) in text.char_indices() {
-        let rest = &text[at + letter.len_utf8()..];
+    for (index, letter) in text.char_indices() {
+        let rest = &text[index + letter.len_utf8()..];
         match letter {
             '“' | '«' => depth += 1,
             '"' if last.is_whitespace() && rest.starts_with(char::is_alphanumeric) => depth += 1,
@@ -231,11 +240,11 @@ fn after_quote(text: &str) -> &str {
         }
         last = letter;
     }
-    // A long quote is cut without its closing mark. Where it ends is a guess, which must not hide the sender's own words.
+    // A long quote is truncated and has no closing mark. Guess where it ends, without hiding the sender's own words.
     ["…", "...", "\n"].into_iter().find_map(|mark| text.split_once(mark)).map_or(text, |(_, rest)| rest)
 }
 
-/// Lowercase ASCII words without accents, apostrophes or common typos, with [`BREAK`] between clauses.
+/// Converts text to lowercase ASCII words without accents, apostrophes or common typos, with [`BREAK`] between clauses.
 fn normalize(text: &str) -> String {
     let mut plain = String::new();
     for letter in text.nfkd().filter(|letter| !is_combining_mark(*letter)).flat_map(char::to_lowercase) {
@@ -254,13 +263,17 @@ fn normalize(text: &str) -> String {
     words.pop_if(|last| *last == BREAK);
     if words.iter().all(|word| word.len() == 1) {
         // "S T O P" and "S.T.O.P."
-        return spelled(&words.concat().replace(BREAK, "")).into();
+        return correct_spelling(&words.concat().replace(BREAK, "")).into();
     }
-    words.into_iter().flat_map(|word| split(word).unwrap_or_else(|| vec![spelled(word)])).collect::<Vec<_>>().join(" ")
+    words
+        .into_iter()
+        .flat_map(|word| split_joined_words(word).unwrap_or_else(|| vec![correct_spelling(word)]))
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
-/// The parts of words that are run together, as in "dontcallme".
-fn split(word: &str) -> Option<Vec<&'static str>> {
+/// Splits words that are run together, as in "dontcallme". Returns `None` unless all parts are known.
+fn split_joined_words(word: &str) -> Option<Vec<&'static str>> {
     let (mut parts, mut rest) = (Vec::new(), word);
     while !rest.is_empty() {
         let part = RUN_TOGETHER.split(' ').find(|part| rest.starts_with(part))?;
@@ -270,34 +283,36 @@ fn split(word: &str) -> Option<Vec<&'static str>> {
     Some(parts)
 }
 
-fn spelled(word: &str) -> &str {
+fn correct_spelling(word: &str) -> &str {
     let mut letters: Vec<char> = word.trim_end_matches(|letter: char| letter.is_ascii_digit()).chars().collect();
     letters.dedup();
     match letters.into_iter().collect::<String>().as_str() {
         "stop" if word != "stoop" => "stop",
         "quit" => "quit",
         _ if STOP_TYPOS.contains(&word) => "stop",
-        _ if SUBSCRIBE.iter().any(|start| word.starts_with(start)) => word,
+        _ if SUBSCRIBE_PREFIXES.iter().any(|start| word.starts_with(start)) => word,
         _ => LONG_KEYWORDS
             .into_iter()
             .find(|keyword| word.len() > 7 && strsim::damerau_levenshtein(word, keyword) <= 2)
-            .or_else(|| COMMON.split(' ').find(|common| is_slip(word, common)))
+            .or_else(|| TYPO_TOLERANT_WORDS.split(' ').find(|common| is_typo_of(word, common)))
             .unwrap_or(word),
     }
 }
 
-/// Whether a word is another one with a slip in its middle. A replaced letter makes real words too often.
-fn is_slip(word: &str, of: &str) -> bool {
-    let has_same_ends = word.get(..1) == of.get(..1) && (word.len() == of.len() || word.ends_with(&of[of.len() - 1..]));
+/// Whether `word` is `target` with a swapped, missing or repeated inner letter. Substitutions do not count, because
+/// they often form real words.
+fn is_typo_of(word: &str, target: &str) -> bool {
+    let has_same_ends =
+        word.get(..1) == target.get(..1) && (word.len() == target.len() || word.ends_with(&target[target.len() - 1..]));
     has_same_ends
-        && word.len() <= of.len() + 1
-        && word.chars().all(|letter| of.contains(letter))
-        && strsim::damerau_levenshtein(word, of) == 1
-        && (word.len() != of.len() || strsim::levenshtein(word, of) == 2)
+        && word.len() <= target.len() + 1
+        && word.chars().all(|letter| target.contains(letter))
+        && strsim::damerau_levenshtein(word, target) == 1
+        && (word.len() != target.len() || strsim::levenshtein(word, target) == 2)
 }
 
-/// The text without its matches.
-fn without(pattern: &Regex, text: &str) -> String {
+/// Removes all matches of `pattern` and collapses whitespace.
+fn strip(pattern: &Regex, text: &str) -> String {
     String::from_utf8_lossy(&pattern.replace_all(text.as_bytes(), b" ".as_slice()))
         .split_whitespace()
         .collect::<Vec<_>>()

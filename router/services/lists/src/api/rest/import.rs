@@ -1,4 +1,4 @@
-//! `POST /api/v1/dnc/import`: list files, as the body itself or as the files of a form, read as they arrive.
+//! `POST /api/v1/dnc/import`: streams list files into an import, from a raw request body or a multipart form.
 
 use std::sync::Arc;
 
@@ -26,15 +26,15 @@ use utoipa_axum::routes;
 use crate::ListsApi;
 use crate::import::{MAX_CHUNK_BYTES, Progress};
 
-/// Pieces of the body that wait for the disk.
-const AHEAD: usize = 4;
+/// How many body chunks can be queued for the spool file.
+const MAX_QUEUED_CHUNKS: usize = 4;
 
-/// The routes.
+/// Returns the import route.
 pub fn routes() -> OpenApiRouter<Arc<ListsApi>> {
     OpenApiRouter::new().routes(routes!(import))
 }
 
-/// What to do with the files.
+/// Query parameters of an import.
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
@@ -112,15 +112,15 @@ struct ImportForm {
     file: Vec<Vec<u8>>,
 }
 
-/// Parts of an import on their way to whoever loads them.
-type Sender = mpsc::Sender<Result<v1::ImportRequest, Status>>;
+/// Sends the header, file names and chunks of an upload to the import task.
+type PartSender = mpsc::Sender<Result<v1::ImportRequest, Status>>;
 
-/// Why no more parts are sent.
-enum Stopped {
-    /// Nobody takes them any more: the import has ended, and says why itself.
-    NotTaken,
-    /// The body broke off, or is no form: what has come is not all there is.
-    Broken(String),
+/// Why forwarding the upload stopped early.
+enum ForwardError {
+    /// The import task has exited, and reports its own error.
+    ReceiverClosed,
+    /// The body was truncated or is not a valid form, so the upload is incomplete.
+    InvalidBody(String),
 }
 
 /// Imports list files into a registry. The new version becomes active once all shards have it.
@@ -149,7 +149,7 @@ pub async fn import(
     request: Request,
 ) -> Result<Json<v1::ImportResult>, Problem> {
     let form = is_form(request.headers());
-    let header = params.header(if form { 0 } else { content_length(request.headers()) });
+    let header = params.to_header(if form { 0 } else { content_length(request.headers()) });
     let name = params.file_name;
     if !form && name.is_empty() {
         return Err(Problem::missing(
@@ -163,98 +163,99 @@ pub async fn import(
             .map_err(|_| Problem::malformed("the body is not a valid multipart form"))?),
         false => Err(request.into_body()),
     };
-    let slot = api.imports.slot().map_err(|why| Problem::of(&why))?;
-    let (parts, received) = mpsc::channel(AHEAD);
-    // The import runs apart from this request: if the caller leaves, it finds out by `_events`, and cleans up.
+    let slot = api.imports.try_acquire_slot().map_err(|error| Problem::from_failure(&error))?;
+    let (parts, receiver) = mpsc::channel(MAX_QUEUED_CHUNKS);
+    // The import runs in its own task so that it can clean up after a client disconnect, which it detects when
+    // `_events` is dropped.
     let (sender, _events) = mpsc::channel(1);
     let imports = api.imports.clone();
-    let running = async move { imports.run(slot, ReceiverStream::new(received), Progress::new(sender)).await };
-    let running = tokio::spawn(actor::along(running).in_current_span());
-    let sending = async {
+    let task = async move { imports.run(slot, ReceiverStream::new(receiver), Progress::new(sender)).await };
+    let task = tokio::spawn(actor::inherit(task).in_current_span());
+    let forward = async {
         let sent = match form {
             Ok(form) => send_form(&parts, header, form).await,
             Err(body) => send_body(&parts, header, name, body).await,
         };
-        if let Err(Stopped::Broken(why)) = sent {
-            let _ = parts.send(Err(Status::cancelled(why))).await;
+        if let Err(ForwardError::InvalidBody(error)) = sent {
+            let _ = parts.send(Err(Status::cancelled(error))).await;
         }
         drop(parts);
     };
-    tokio::pin!(running, sending);
+    tokio::pin!(task, forward);
     let outcome = tokio::select! {
-        // The import can be refused before all has come.
-        outcome = &mut running => outcome,
-        () = &mut sending => running.await,
+        // The import can be rejected before the upload finishes.
+        outcome = &mut task => outcome,
+        () = &mut forward => task.await,
     };
-    let outcome = outcome.map_err(|_| Problem::of(&crate::import::Error::Unexpected))?;
+    let outcome = outcome.map_err(|_| Problem::from_failure(&crate::import::Error::Unexpected))?;
     let result = outcome.map_err(crate::api::import_error).map_err(dnc_api::rest::parameter_problem)?;
     Ok(Json(v1::ImportResult { notes: dnc_api::rest::notes(&result.diagnostics), ..result }))
 }
 
-/// The body is the file.
-async fn send_body(parts: &Sender, header: v1::ImportHeader, name: String, body: Body) -> Result<(), Stopped> {
-    put(parts, Part::Header(header)).await?;
-    put(parts, Part::File(v1::ImportFile { name })).await?;
-    let mut pieces = body.into_data_stream();
-    while let Some(piece) = pieces.next().await {
-        let piece = piece.map_err(|_| Stopped::Broken("the request body ended unexpectedly".into()))?;
-        put_bytes(parts, piece).await?;
+/// Forwards the request body as a single file.
+async fn send_body(parts: &PartSender, header: v1::ImportHeader, name: String, body: Body) -> Result<(), ForwardError> {
+    send_part(parts, Part::Header(header)).await?;
+    send_part(parts, Part::File(v1::ImportFile { name })).await?;
+    let mut chunks = body.into_data_stream();
+    while let Some(chunk) = chunks.next().await {
+        let chunk = chunk.map_err(|_| ForwardError::InvalidBody("the request body ended unexpectedly".into()))?;
+        send_chunks(parts, chunk).await?;
     }
     Ok(())
 }
 
-/// Each field of the form is a file.
-async fn send_form(parts: &Sender, header: v1::ImportHeader, mut form: Multipart) -> Result<(), Stopped> {
-    put(parts, Part::Header(header)).await?;
-    while let Some(mut field) = form.next_field().await.map_err(|why| broken(&why))? {
-        put(parts, Part::File(v1::ImportFile { name: file_name(&field)? })).await?;
-        while let Some(piece) = field.chunk().await.map_err(|why| broken(&why))? {
-            put_bytes(parts, piece).await?;
+/// Forwards each form field as a file.
+async fn send_form(parts: &PartSender, header: v1::ImportHeader, mut form: Multipart) -> Result<(), ForwardError> {
+    send_part(parts, Part::Header(header)).await?;
+    while let Some(mut field) = form.next_field().await.map_err(|error| invalid_form(&error))? {
+        send_part(parts, Part::File(v1::ImportFile { name: file_name(&field)? })).await?;
+        while let Some(chunk) = field.chunk().await.map_err(|error| invalid_form(&error))? {
+            send_chunks(parts, chunk).await?;
         }
     }
     Ok(())
 }
 
-fn file_name(field: &Field<'_>) -> Result<String, Stopped> {
-    let named = field.file_name().map(str::to_owned);
-    named.ok_or_else(|| {
-        Stopped::Broken("every form field must be a file; send import options as query parameters".into())
+fn file_name(field: &Field<'_>) -> Result<String, ForwardError> {
+    let name = field.file_name().map(str::to_owned);
+    name.ok_or_else(|| {
+        ForwardError::InvalidBody("every form field must be a file; send import options as query parameters".into())
     })
 }
 
-fn broken(_: &MultipartError) -> Stopped {
-    Stopped::Broken("the multipart form is truncated or malformed".into())
+fn invalid_form(_: &MultipartError) -> ForwardError {
+    ForwardError::InvalidBody("the multipart form is truncated or malformed".into())
 }
 
-async fn put_bytes(parts: &Sender, mut bytes: Bytes) -> Result<(), Stopped> {
+async fn send_chunks(parts: &PartSender, mut bytes: Bytes) -> Result<(), ForwardError> {
     while !bytes.is_empty() {
-        let piece = bytes.split_to(bytes.len().min(MAX_CHUNK_BYTES));
-        put(parts, Part::Chunk(piece)).await?;
+        let chunk = bytes.split_to(bytes.len().min(MAX_CHUNK_BYTES));
+        send_part(parts, Part::Chunk(chunk)).await?;
     }
     Ok(())
 }
 
-async fn put(parts: &Sender, part: Part) -> Result<(), Stopped> {
+async fn send_part(parts: &PartSender, part: Part) -> Result<(), ForwardError> {
     let sent = parts.send(Ok(v1::ImportRequest { part: Some(part) })).await;
-    sent.map_err(|SendError(_)| Stopped::NotTaken)
+    sent.map_err(|SendError(_)| ForwardError::ReceiverClosed)
 }
 
 fn is_form(headers: &HeaderMap) -> bool {
-    let given = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    let essence = given.split(';').next().unwrap_or_default().trim();
-    essence.eq_ignore_ascii_case("multipart/form-data")
+    let value = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let media_type = value.split(';').next().unwrap_or_default().trim();
+    media_type.eq_ignore_ascii_case("multipart/form-data")
 }
 
-/// How long the body is; 0 if it does not say.
+/// Returns the `Content-Length` header, or 0 if it is missing or invalid.
 fn content_length(headers: &HeaderMap) -> u64 {
-    let given = headers.get(header::CONTENT_LENGTH).and_then(|value| value.to_str().ok());
-    given.and_then(|text| text.parse().ok()).unwrap_or(0)
+    let value = headers.get(header::CONTENT_LENGTH).and_then(|value| value.to_str().ok());
+    value.and_then(|text| text.parse().ok()).unwrap_or(0)
 }
 
 // === impl ImportParams ===
 
 impl ImportParams {
-    fn header(&self, total_bytes: u64) -> v1::ImportHeader {
+    fn to_header(&self, total_bytes: u64) -> v1::ImportHeader {
         let covers = self.covers.split(',').map(str::trim).filter(|area| !area.is_empty());
         v1::ImportHeader {
             registry: self.registry.clone(),

@@ -24,7 +24,7 @@ pub struct Versions {
     versions: Vec<v1::RegistryVersion>,
 }
 
-/// The routes.
+/// Returns the routes that create and update registries and list their versions.
 pub fn routes() -> OpenApiRouter<Arc<ListsApi>> {
     OpenApiRouter::new().routes(routes!(create)).routes(routes!(patch, put)).routes(routes!(versions))
 }
@@ -44,10 +44,10 @@ pub fn routes() -> OpenApiRouter<Arc<ListsApi>> {
 pub async fn versions(
     State(api): State<Arc<ListsApi>>,
     call: Call,
-    NamePath(named): NamePath,
+    NamePath(name_or_id): NamePath,
 ) -> Result<Json<Versions>, Problem> {
-    let found = api.get_registry(&call, v1::GetRegistryRequest { registry: named }).await;
-    let v1::Registry { name, versions, .. } = found.map_err(parameter_problem)?;
+    let result = api.get_registry(&call, v1::GetRegistryRequest { registry: name_or_id }).await;
+    let v1::Registry { name, versions, .. } = result.map_err(parameter_problem)?;
     Ok(Json(Versions { registry: name, versions }))
 }
 
@@ -69,8 +69,11 @@ pub async fn create(
     call: Call,
     Body(body): Body<RegistryBody>,
 ) -> Result<(StatusCode, Json<v1::Registry>), Problem> {
-    let request = registry_body::create(body).map_err(Problem::in_body)?;
-    Ok((StatusCode::CREATED, Json(api.create_registry(&call, request).await.map_err(|why| body_problem(why, &[]))?)))
+    let request = registry_body::create_request(body).map_err(Problem::in_body)?;
+    Ok((
+        StatusCode::CREATED,
+        Json(api.create_registry(&call, request).await.map_err(|error| body_problem(error, &[]))?),
+    ))
 }
 
 /// Updates a registry's settings. Omitted settings are unchanged.
@@ -91,10 +94,10 @@ pub async fn create(
 pub async fn patch(
     State(api): State<Arc<ListsApi>>,
     call: Call,
-    NamePath(named): NamePath,
+    NamePath(name_or_id): NamePath,
     Body(body): Body<RegistryBody>,
 ) -> Result<Json<v1::Registry>, Problem> {
-    update(&api, &call, named, body, false).await
+    update(&api, &call, name_or_id, body, false).await
 }
 
 /// Replaces a registry's settings. Omitted settings are reset to their defaults.
@@ -115,10 +118,10 @@ pub async fn patch(
 pub async fn put(
     State(api): State<Arc<ListsApi>>,
     call: Call,
-    NamePath(named): NamePath,
+    NamePath(name_or_id): NamePath,
     Body(body): Body<RegistryBody>,
 ) -> Result<Json<v1::Registry>, Problem> {
-    update(&api, &call, named, body, true).await
+    update(&api, &call, name_or_id, body, true).await
 }
 
 async fn update(
@@ -128,6 +131,6 @@ async fn update(
     body: RegistryBody,
     replace: bool,
 ) -> Result<Json<v1::Registry>, Problem> {
-    let request = registry_body::update(body, registry, replace).map_err(Problem::in_body)?;
-    api.update_registry(call, request).await.map(Json).map_err(|why| body_problem(why, &[]))
+    let request = registry_body::update_request(body, registry, replace).map_err(Problem::in_body)?;
+    api.update_registry(call, request).await.map(Json).map_err(|error| body_problem(error, &[]))
 }

@@ -1,15 +1,15 @@
-//! What a body asks for: a new registry, or a change of one.
+//! Converts REST request bodies to the RPC requests that create and update registries.
 
-use dnc_core::failure::Invalid;
+use dnc_core::failure::InvalidField;
 use dnc_proto::json::RegistryBody;
 use dnc_proto::v1;
 
-/// A registry to be made.
-pub fn create(mut body: RegistryBody) -> Result<v1::CreateRegistryRequest, Invalid> {
+/// Builds a create request. `name` and `type` are required.
+pub fn create_request(mut body: RegistryBody) -> Result<v1::CreateRegistryRequest, InvalidField> {
     if body.edition.is_some() {
-        return Err(Invalid::new("edition", "must be omitted when creating a registry"));
+        return Err(InvalidField::new("edition", "must be omitted when creating a registry"));
     }
-    let missing = |field| Invalid::new(field, "is required");
+    let missing = |field| InvalidField::new(field, "is required");
     Ok(v1::CreateRegistryRequest {
         name: body.name.take().ok_or_else(|| missing("name"))?,
         r#type: body.r#type.take().ok_or_else(|| missing("type"))?,
@@ -19,11 +19,15 @@ pub fn create(mut body: RegistryBody) -> Result<v1::CreateRegistryRequest, Inval
     })
 }
 
-/// A change of this registry.
-pub fn update(body: RegistryBody, registry: String, replace: bool) -> Result<v1::UpdateRegistryRequest, Invalid> {
-    for (field, said) in [("name", &body.name), ("type", &body.r#type), ("owner", &body.owner)] {
-        if said.is_some() {
-            return Err(Invalid::new(field, "cannot be changed"));
+/// Builds an update request. Rejects the immutable fields `name`, `type` and `owner`.
+pub fn update_request(
+    body: RegistryBody,
+    registry: String,
+    replace: bool,
+) -> Result<v1::UpdateRegistryRequest, InvalidField> {
+    for (field, value) in [("name", &body.name), ("type", &body.r#type), ("owner", &body.owner)] {
+        if value.is_some() {
+            return Err(InvalidField::new(field, "cannot be changed"));
         }
     }
     let edition = body.edition.unwrap_or(0);
@@ -36,24 +40,24 @@ mod tests {
 
     use super::*;
 
-    fn read(body: Value) -> RegistryBody {
-        serde_json::from_value(body).expect("a body")
+    fn parse(body: Value) -> RegistryBody {
+        serde_json::from_value(body).expect("valid body")
     }
 
     #[test]
-    fn what_is_not_given_is_not_given_and_null_is_none() {
-        let nothing = update(read(json!({})), "tx".into(), false).expect("a request");
-        assert_eq!(nothing.settings, Some(v1::RegistrySettings::default()));
-        let none = read(json!({
+    fn omitted_fields_are_unset_and_null_clears() {
+        let omitted = update_request(parse(json!({})), "tx".into(), false).expect("valid request");
+        assert_eq!(omitted.settings, Some(v1::RegistrySettings::default()));
+        let cleared = parse(json!({
             "guard": {"shrink_percent": null},
             "reading": {"format": null, "mapping": null, "national_digits": null},
             "url": null,
             "schedule": null,
             "edition": 4,
         }));
-        let none = update(none, "tx".into(), true).expect("a request");
-        assert!(none.replace && none.edition == 4);
-        let settings = none.settings.expect("settings");
+        let cleared = update_request(cleared, "tx".into(), true).expect("valid request");
+        assert!(cleared.replace && cleared.edition == 4);
+        let settings = cleared.settings.expect("settings");
         assert_eq!(settings.shrink, Some(v1::Percent { limit: None }));
         assert_eq!(settings.growth, None);
         assert_eq!((settings.format.as_deref(), settings.mapping.as_deref()), (Some(""), Some("")));
@@ -62,14 +66,16 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_a_registry_does_not_change_it() {
+    fn create_and_update_validate_their_fields() {
         for field in ["name", "type", "owner"] {
-            let why = update(read(json!({field: "x"})), "tx".into(), false).expect_err(field);
-            assert_eq!(why.field, field);
+            let error = update_request(parse(json!({field: "x"})), "tx".into(), false).expect_err(field);
+            assert_eq!(error.field, field);
         }
-        assert_eq!(create(read(json!({"name": "tx"}))).expect_err("no type").field, "type");
+        assert_eq!(create_request(parse(json!({"name": "tx"}))).expect_err("no type").field, "type");
         assert_eq!(
-            create(read(json!({"name": "tx", "type": "state", "edition": 1}))).expect_err("new").field,
+            create_request(parse(json!({"name": "tx", "type": "state", "edition": 1})))
+                .expect_err("edition is not allowed on create")
+                .field,
             "edition"
         );
     }

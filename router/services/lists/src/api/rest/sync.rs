@@ -7,7 +7,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use dnc_api::Call;
 use dnc_api::rest::{NamePath, Params, Problem, RegistryPath, parameter_problem};
-use dnc_core::failure::Invalid;
+use dnc_core::failure::InvalidField;
 use dnc_proto::v1;
 use serde::Deserialize;
 use utoipa::IntoParams;
@@ -16,10 +16,10 @@ use utoipa_axum::routes;
 
 use crate::ListsApi;
 
-/// The longest that a start waits for an end, seconds; as long as [`crate::sync`] does.
-const MAX_WAIT: u16 = 10;
+/// The maximum of the `wait` parameter. Matches the limit in [`crate::sync`].
+const MAX_WAIT_SECS: u16 = 10;
 
-/// Parameters of a start.
+/// Query parameters for starting a sync.
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
@@ -30,7 +30,7 @@ pub struct StartParams {
     wait: u16,
 }
 
-/// The routes.
+/// Returns the routes that start syncs.
 pub fn routes() -> OpenApiRouter<Arc<ListsApi>> {
     OpenApiRouter::new().routes(routes!(start)).routes(routes!(federal)).routes(routes!(state))
 }
@@ -55,9 +55,9 @@ pub async fn start(
     NamePath(registry): NamePath,
     Params(params): Params<StartParams>,
 ) -> Result<(StatusCode, Json<Option<v1::StartedSync>>), Problem> {
-    let asked = v1::StartSyncRequest { registry, ..waiting(&params)? };
-    let answer = api.start_sync(&call, asked).await.map_err(parameter_problem)?;
-    Ok((status(&answer), Json(answer.started.into_iter().next())))
+    let request = v1::StartSyncRequest { registry, ..base_request(&params)? };
+    let response = api.start_sync(&call, request).await.map_err(parameter_problem)?;
+    Ok((status_code(&response), Json(response.started.into_iter().next())))
 }
 
 /// Starts a sync of all federal registries that have a source.
@@ -78,7 +78,7 @@ pub async fn federal(
     call: Call,
     Params(params): Params<StartParams>,
 ) -> Result<(StatusCode, Json<v1::StartSyncResponse>), Problem> {
-    all(&api, &call, v1::StartSyncRequest { r#type: "federal".into(), ..waiting(&params)? }).await
+    start_all(&api, &call, v1::StartSyncRequest { r#type: "federal".into(), ..base_request(&params)? }).await
 }
 
 /// Starts a sync of all of a state's registries that have a source.
@@ -104,27 +104,28 @@ pub async fn state(
     NamePath(jurisdiction): NamePath,
     Params(params): Params<StartParams>,
 ) -> Result<(StatusCode, Json<v1::StartSyncResponse>), Problem> {
-    all(&api, &call, v1::StartSyncRequest { r#type: "state".into(), jurisdiction, ..waiting(&params)? }).await
+    start_all(&api, &call, v1::StartSyncRequest { r#type: "state".into(), jurisdiction, ..base_request(&params)? })
+        .await
 }
 
-async fn all(
+async fn start_all(
     api: &ListsApi,
     call: &Call,
-    asked: v1::StartSyncRequest,
+    request: v1::StartSyncRequest,
 ) -> Result<(StatusCode, Json<v1::StartSyncResponse>), Problem> {
-    let answer = api.start_sync(call, asked).await.map_err(parameter_problem)?;
-    Ok((status(&answer), Json(answer)))
+    let response = api.start_sync(call, request).await.map_err(parameter_problem)?;
+    Ok((status_code(&response), Json(response)))
 }
 
-#[allow(clippy::result_large_err)] // What REST answers with; it is made once for a request.
-fn waiting(params: &StartParams) -> Result<v1::StartSyncRequest, Problem> {
-    if params.wait > MAX_WAIT {
-        return Err(Problem::in_parameters(Invalid::new("wait", format!("must be 0 to {MAX_WAIT}"))));
+#[allow(clippy::result_large_err)] // `Problem` is the REST error response, built once per request.
+fn base_request(params: &StartParams) -> Result<v1::StartSyncRequest, Problem> {
+    if params.wait > MAX_WAIT_SECS {
+        return Err(Problem::in_parameters(InvalidField::new("wait", format!("must be 0 to {MAX_WAIT_SECS}"))));
     }
     Ok(v1::StartSyncRequest { wait_ms: u32::from(params.wait) * 1_000, ..v1::StartSyncRequest::default() })
 }
 
-fn status(answer: &v1::StartSyncResponse) -> StatusCode {
-    let ended = answer.started.iter().all(|started| started.ended.is_some());
-    if ended { StatusCode::OK } else { StatusCode::ACCEPTED }
+fn status_code(response: &v1::StartSyncResponse) -> StatusCode {
+    let all_finished = response.started.iter().all(|started| started.ended.is_some());
+    if all_finished { StatusCode::OK } else { StatusCode::ACCEPTED }
 }

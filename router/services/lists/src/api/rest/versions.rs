@@ -1,4 +1,4 @@
-//! Activation and rollback. Unlike the RPCs, these routes also accept a registry's number.
+//! REST routes that activate and roll back list versions. Unlike the RPCs, they also accept a registry's numeric ID.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use utoipa_axum::routes;
 use crate::ListsApi;
 use crate::import::Error;
 
-/// The routes.
+/// Returns the activation and rollback routes.
 pub fn routes() -> OpenApiRouter<Arc<ListsApi>> {
     OpenApiRouter::new().routes(routes!(activate)).routes(routes!(roll_back))
 }
@@ -69,7 +69,8 @@ pub async fn activate(
     Params(params): Params<ActivateParams>,
 ) -> Result<Json<v1::ActivateVersionResponse>, Problem> {
     let Path((id, version)) = path.map_err(|_| bad_path())?;
-    let request = v1::ActivateVersionRequest { registry: named(&call, &id)?.name, version, force: params.force };
+    let request =
+        v1::ActivateVersionRequest { registry: find_registry(&call, &id)?.name, version, force: params.force };
     api.activate_version(&call, request).await.map(Json).map_err(parameter_problem)
 }
 
@@ -93,17 +94,17 @@ pub async fn roll_back(
     Params(params): Params<RollBackParams>,
 ) -> Result<Json<v1::ActivateVersionResponse>, Problem> {
     let Path(id) = path.map_err(|_| bad_path())?;
-    let request = v1::RollbackRegistryRequest { registry: named(&call, &id)?.name, from: params.from };
+    let request = v1::RollbackRegistryRequest { registry: find_registry(&call, &id)?.name, from: params.from };
     api.rollback_registry(&call, request).await.map(Json).map_err(parameter_problem)
 }
 
-/// A registry by its number or its name. A name that is a number goes before the number.
-#[allow(clippy::result_large_err)] // What REST answers with; it is made once for a request.
-fn named(call: &Call, id: &str) -> Result<Registry, Problem> {
-    let known = call.cluster.known();
-    let by_name = known.catalog.registry_named(id);
-    let found = by_name.or_else(|| known.catalog.registries.get(&RegistryId(id.parse().ok()?)));
-    found.cloned().ok_or_else(|| Problem::of(&Error::UnknownRegistry))
+/// Finds a registry by name or numeric ID. A numeric name takes precedence over an ID.
+#[allow(clippy::result_large_err)] // `Problem` is the REST error response, built once per request.
+fn find_registry(call: &Call, id: &str) -> Result<Registry, Problem> {
+    let snapshot = call.cluster.snapshot();
+    let by_name = snapshot.catalog.registry_named(id);
+    let registry = by_name.or_else(|| snapshot.catalog.registries.get(&RegistryId(id.parse().ok()?)));
+    registry.cloned().ok_or_else(|| Problem::from_failure(&Error::UnknownRegistry))
 }
 
 fn bad_path() -> Problem {

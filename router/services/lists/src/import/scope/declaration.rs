@@ -1,36 +1,36 @@
-//! What the operator says of files, and what it means for the registry that they are loaded into.
+//! The coverage and list date that an operator declares for an import, resolved against the target registry.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use dnc_core::area::Area;
-use dnc_core::failure::Invalid;
-use dnc_core::place::{self, BadRegion, Place, Regions};
+use dnc_core::failure::InvalidField;
+use dnc_core::place::{self, Jurisdiction, RegionError, Regions};
 use dnc_core::registry::{Registry, RegistryKind};
 use dnc_core::tenant::AreaSet;
 use dnc_proto::v1;
 use jiff::civil::Date;
 
-use crate::import::read::Lists;
+use crate::import::read::ParsedLists;
 
-/// Most areas that an operator can name.
-const MAX_COVERS: usize = 2_000;
+/// The maximum number of entries in the header's `covers` field.
+const MAX_DECLARED_AREAS: usize = 2_000;
 
-/// What the operator says.
+/// The coverage and date that the operator specified.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Declaration {
-    /// The list's own date, where files do not name an older one.
+    /// The list date, unless a file has an older one.
     pub list_date: Option<Date>,
-    /// Areas of the files that do not say which.
+    /// The areas covered by files that declare none.
     pub covers: BTreeSet<Area>,
-    /// The same by countries and states, until [`Self::within`] a registry they are areas too.
-    places: Vec<String>,
-    /// The files are all there is.
+    /// Covered countries and states, until [`Self::resolve_for`] expands them into `covers`.
+    region_names: Vec<String>,
+    /// Whether the files are the complete list for all areas.
     pub everywhere: bool,
-    /// What is set for the registry's files; it counts where nothing else is said.
-    usual: Option<AreaSet>,
-    /// The country or state beyond which the registry's lists say nothing.
-    pub(super) jurisdiction: Option<Place>,
+    /// The registry's `covers` setting, used if neither the request nor the file declares coverage.
+    default_coverage: Option<AreaSet>,
+    /// The country or state that limits the registry's coverage.
+    pub(super) jurisdiction: Option<Jurisdiction>,
     /// The UTC date of the import.
     pub today: Date,
 }
@@ -38,48 +38,51 @@ pub struct Declaration {
 // === impl Declaration ===
 
 impl Declaration {
-    /// What a header says.
-    pub fn of(header: &v1::ImportHeader, today: Date) -> Result<Self, Invalid> {
+    /// Parses and validates the date and coverage fields of a header.
+    pub fn from_header(header: &v1::ImportHeader, today: Date) -> Result<Self, InvalidField> {
         let list_date = match header.list_date.as_str() {
             "" => None,
             text if text.len() == 10 => {
-                Some(text.parse().map_err(|_| Invalid::new("list_date", "must be a date, YYYY-MM-DD"))?)
+                Some(text.parse().map_err(|_| InvalidField::new("list_date", "must be a date, YYYY-MM-DD"))?)
             }
-            _ => return Err(Invalid::new("list_date", "must be a date, YYYY-MM-DD")),
+            _ => return Err(InvalidField::new("list_date", "must be a date, YYYY-MM-DD")),
         };
-        if header.covers.len() > MAX_COVERS {
-            return Err(Invalid::new("covers", format!("more than {MAX_COVERS} area codes")));
+        if header.covers.len() > MAX_DECLARED_AREAS {
+            return Err(InvalidField::new("covers", format!("more than {MAX_DECLARED_AREAS} area codes")));
         }
-        let (mut covers, mut places) = (BTreeSet::new(), Vec::new());
+        let (mut covers, mut region_names) = (BTreeSet::new(), Vec::new());
         for text in &header.covers {
             match text.trim().parse::<Area>() {
                 Ok(area) => _ = covers.insert(area),
-                Err(_) => places.push(text.clone()),
+                Err(_) => region_names.push(text.clone()),
             }
         }
         if header.covers_everywhere && !header.covers.is_empty() {
-            return Err(Invalid::new("covers", "specify either area codes or everywhere, not both"));
+            return Err(InvalidField::new("covers", "specify either area codes or everywhere, not both"));
         }
         let everywhere = header.covers_everywhere;
-        Ok(Self { list_date, covers, places, everywhere, usual: None, jurisdiction: None, today })
+        Ok(Self { list_date, covers, region_names, everywhere, default_coverage: None, jurisdiction: None, today })
     }
 
-    /// What they mean for the lists of this registry. Everything in the list of a country or a state is all of that place.
-    pub fn within(mut self, registry: &Registry) -> Result<Self, Invalid> {
+    /// Resolves region names and defaults for `registry`. For a federal or state list, "everywhere" means its whole
+    /// jurisdiction.
+    pub fn resolve_for(mut self, registry: &Registry) -> Result<Self, InvalidField> {
         let (kind, settings) = (registry.kind, &registry.settings);
-        let invalid = |why: BadRegion| Invalid::new("covers", why.to_string()).with_code("invalid_area");
-        let named = Regions::read(&std::mem::take(&mut self.places), kind, settings).map_err(invalid)?;
-        self.covers.extend(named.areas);
-        self.everywhere |= named.whole;
+        let invalid = |error: RegionError| InvalidField::new("covers", error.to_string()).with_code("invalid_area");
+        let regions = Regions::parse(&std::mem::take(&mut self.region_names), kind, settings).map_err(invalid)?;
+        self.covers.extend(regions.areas);
+        self.everywhere |= regions.whole_jurisdiction;
         self.jurisdiction = place::jurisdiction(kind, settings);
         let must_declare = matches!(kind, RegistryKind::Federal | RegistryKind::State);
         if must_declare && self.jurisdiction.is_none() {
             if self.everywhere {
-                return Err(Invalid::new("covers", nowhere(registry)).with_code("jurisdiction_unknown"));
+                return Err(InvalidField::new("covers", unknown_jurisdiction_message(registry))
+                    .with_code("jurisdiction_unknown"));
             }
-            self.usual = settings.reading.covers.clone().filter(|usual| *usual != AreaSet::All);
+            self.default_coverage =
+                settings.reading.covers.clone().filter(|default_coverage| *default_coverage != AreaSet::All);
         } else {
-            self.usual.clone_from(&settings.reading.covers);
+            self.default_coverage.clone_from(&settings.reading.covers);
         }
         if self.everywhere {
             self.covers.clear();
@@ -87,11 +90,11 @@ impl Declaration {
         Ok(self)
     }
 
-    /// With what is set for the registry's files, if nobody says otherwise and some of these need it.
-    pub(super) fn or_usual(&self, lists: &Lists) -> Cow<'_, Self> {
+    /// Applies the registry's default coverage, if the request declares none and the lists need it.
+    pub(super) fn with_default_coverage(&self, lists: &ParsedLists) -> Cow<'_, Self> {
         let mut lists = lists.files.iter().flat_map(|file| &file.lists);
-        match &self.usual {
-            Some(usual) if !self.everywhere && self.covers.is_empty() => match usual {
+        match &self.default_coverage {
+            Some(default_coverage) if !self.everywhere && self.covers.is_empty() => match default_coverage {
                 AreaSet::These(areas) if lists.any(|list| list.declared.areas.is_empty()) => {
                     Cow::Owned(Self { covers: areas.clone(), ..self.clone() })
                 }
@@ -105,15 +108,15 @@ impl Declaration {
     }
 }
 
-/// Why a registry whose place nobody knows covers nothing by "everything".
-fn nowhere(registry: &Registry) -> String {
-    let (example, what) = match registry.kind {
+/// Explains why a registry with an unrecognized jurisdiction cannot cover "everywhere".
+fn unknown_jurisdiction_message(registry: &Registry) -> String {
+    let (example, noun) = match registry.kind {
         RegistryKind::State => ("TX", "state"),
         _ => ("US", "country"),
     };
     format!(
-        "cannot cover all area codes, because the registry's jurisdiction `{}` is not a known {what}: specify \
-         the area codes that the files cover, or set the registry's {what}, such as {example}",
+        "cannot cover all area codes, because the registry's jurisdiction `{}` is not a known {noun}: specify \
+         the area codes that the files cover, or set the registry's {noun}, such as {example}",
         registry.settings.jurisdiction
     )
 }

@@ -1,70 +1,70 @@
-//! Where lists come from: a watched folder, HTTP, object storage, SFTP.
+//! The sources that lists are downloaded from: a local directory, HTTP, S3 and SFTP.
 //!
-//! A [`Source`] lists what it offers and downloads one offer whole or not at all. It knows nothing of registries and
-//! versions, tries nothing twice (the room above does) and never writes to where lists come from. What it says of itself
-//! is its [`place`](Source::place): the URL without user, key and query.
+//! A [`Source`] lists its files and downloads each completely or not at all. It knows nothing about registries or
+//! versions, leaves retries to its caller, and never writes to the remote side. Messages identify it by its
+//! [`Location`], which displays the URL without user, key and query.
 
-mod folder;
 mod http;
+mod local;
 mod s3;
 mod sftp;
 
-use dnc_remote::{Again, Location, NOT_ALLOWED, SourceError};
+use dnc_remote::{Location, NOT_ALLOWED, RetryHint, SourceError};
 use dnc_remote::{RateLimit, SyncOptions};
 use jiff::civil::Date;
 
-pub use self::http::ask;
+pub use self::http::http_get;
 use super::download::Download;
-use crate::spool::Received;
+use crate::spool::SpooledList;
 
-/// Most files that one place may offer.
-pub const MAX_OFFERS: usize = 10_000;
+/// The maximum number of list files that a source may contain.
+pub const MAX_SOURCE_FILES: usize = 10_000;
 
-/// A place that lists come from.
+/// A client for one source of list files.
 pub enum Source {
-    /// A folder on this machine.
-    Folder(folder::Folder),
+    /// A local directory.
+    Local(local::LocalSource),
     /// One file over HTTP.
-    Http(http::Http),
-    /// Files of a bucket.
-    S3(s3::S3),
-    /// Files of a folder on an SFTP server.
-    Sftp(sftp::Sftp),
+    Http(http::HttpSource),
+    /// An S3 bucket.
+    S3(s3::S3Source),
+    /// A directory on an SFTP server.
+    Sftp(sftp::SftpSource),
 }
 
 /// A file that can be downloaded.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Offer {
-    /// Its name, without folders.
+pub struct RemoteFile {
+    /// The file name, without a directory.
     pub name: String,
-    /// How the source finds it again.
+    /// The source-specific path for downloading the file.
     pub path: String,
-    /// Its size, where that is known before.
+    /// The size, if known before the download.
     pub bytes: Option<u64>,
-    /// When it came to where it is, milliseconds since 1970, where that is known.
+    /// When the file was last changed at the source, in Unix milliseconds, if known.
     pub modified_ms: Option<u64>,
-    /// Changes when its content does, where the source has such a thing; else empty.
-    pub mark: String,
+    /// An ETag, or an equivalent that changes with the content. Empty if the source has none.
+    pub etag: String,
 }
 
-/// What came of a download.
+/// The result of a download.
 #[derive(Debug)]
-pub enum Fetched {
-    /// The file.
-    Whole {
-        /// The file.
-        file: Received,
-        /// Changes when its content does; empty if the source has no such thing.
-        mark: String,
+pub enum FetchOutcome {
+    /// The file was downloaded completely.
+    Downloaded {
+        /// The local copy.
+        file: SpooledList,
+        /// Changes with the content. Empty if the source has no ETags.
+        etag: String,
     },
-    /// It is still what has this mark.
+    /// The file still has the cached ETag.
     Unchanged,
 }
 
 // === impl Source ===
 
 impl Source {
-    /// The source at a URL, opened with a registry's key, if it has one.
+    /// Creates the client for a URL, using the registry's key as credentials if it has one.
     pub fn open(
         url: &str,
         key: Option<&str>,
@@ -72,54 +72,59 @@ impl Source {
         options: &SyncOptions,
         limit: &RateLimit,
     ) -> Result<Self, SourceError> {
-        let place = Location::parse(url).map_err(|why| SourceError::never(why.to_string()))?;
-        if !options.allows(&place) {
-            return Err(SourceError::never(NOT_ALLOWED));
+        let location = Location::parse(url).map_err(|error| SourceError::permanent(error.to_string()))?;
+        if !options.allows(&location) {
+            return Err(SourceError::permanent(NOT_ALLOWED));
         }
-        Ok(match place.scheme() {
-            "file" => Source::Folder(folder::Folder::new(&place, options)?),
-            "s3" => Source::S3(s3::S3::new(&place, key, options, limit)?),
-            "sftp" => Source::Sftp(sftp::Sftp::new(&place, key, options, limit)?),
-            _ => Source::Http(http::Http::new(&place, key, today, options, limit)?),
+        Ok(match location.scheme() {
+            "file" => Source::Local(local::LocalSource::new(&location, options)?),
+            "s3" => Source::S3(s3::S3Source::new(&location, key, options, limit)?),
+            "sftp" => Source::Sftp(sftp::SftpSource::new(&location, key, options, limit)?),
+            _ => Source::Http(http::HttpSource::new(&location, key, today, options, limit)?),
         })
     }
 
-    /// What it offers now, in no order.
-    pub async fn list(&self, now_ms: u64) -> Result<Vec<Offer>, SourceError> {
-        let offers = match self {
-            Source::Folder(folder) => folder.list(now_ms).await,
-            Source::Http(http) => Ok(vec![http.offer()]),
+    /// Lists the available files, in no particular order.
+    pub async fn list(&self, now_ms: u64) -> Result<Vec<RemoteFile>, SourceError> {
+        let files = match self {
+            Source::Local(dir) => dir.list(now_ms).await,
+            Source::Http(http) => Ok(vec![http.remote_file()]),
             Source::S3(s3) => s3.list().await,
             Source::Sftp(sftp) => sftp.list(now_ms).await,
         }?;
-        Ok(offers)
+        Ok(files)
     }
 
-    /// Downloads one offer into a download. If it still has the mark `known`, it may say so instead.
-    pub async fn fetch(&self, offer: &Offer, known: Option<&str>, download: Download) -> Result<Fetched, SourceError> {
+    /// Downloads a file. May return [`FetchOutcome::Unchanged`] instead if its ETag is still `cached_etag`.
+    pub async fn fetch(
+        &self,
+        remote: &RemoteFile,
+        cached_etag: Option<&str>,
+        download: Download,
+    ) -> Result<FetchOutcome, SourceError> {
         match self {
-            Source::Folder(folder) => folder.fetch(offer, download).await,
-            Source::Http(http) => http.fetch(known, download).await,
-            Source::S3(s3) => s3.fetch(offer, download).await,
-            Source::Sftp(sftp) => sftp.fetch(offer, download).await,
+            Source::Local(dir) => dir.fetch(remote, download).await,
+            Source::Http(http) => http.fetch(cached_etag, download).await,
+            Source::S3(s3) => s3.fetch(remote, download).await,
+            Source::Sftp(sftp) => sftp.fetch(remote, download).await,
         }
     }
 }
 
-/// Whether a file of this name is a list at all: not hidden, and not one that is still being written.
-fn is_list(name: &str) -> bool {
+/// Returns whether a name can be that of a list. Excludes hidden files and those that are still being written.
+fn is_list_name(name: &str) -> bool {
     let lower = name.to_ascii_lowercase();
-    let unfinished = [".part", ".partial", ".tmp", ".filepart", ".crdownload", "~"];
-    let control = name.chars().any(char::is_control);
+    let temp_suffixes = [".part", ".partial", ".tmp", ".filepart", ".crdownload", "~"];
+    let has_control = name.chars().any(char::is_control);
     !name.is_empty()
         && name.len() <= 255
-        && !control
+        && !has_control
         && !name.starts_with(['.', '~', '#'])
-        && !unfinished.iter().any(|end| lower.ends_with(end))
+        && !temp_suffixes.iter().any(|suffix| lower.ends_with(suffix))
 }
 
-fn too_many() -> SourceError {
-    SourceError::never(format!("the source has more than {MAX_OFFERS} files"))
+fn too_many_files() -> SourceError {
+    SourceError::permanent(format!("the source has more than {MAX_SOURCE_FILES} files"))
 }
 
 #[cfg(test)]
@@ -127,12 +132,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hidden_files_and_those_being_written_are_no_lists() {
+    fn hidden_and_temporary_files_are_ignored() {
         for list in ["2026-11-9_201_x.txt", "list.csv", "part.csv", "a.txt.zip"] {
-            assert!(is_list(list), "{list}");
+            assert!(is_list_name(list), "{list}");
         }
         for other in ["", ".list.txt", "list.txt.part", "LIST.PART", "a.tmp", "a.txt~", "~a", "#a#", "a\nb"] {
-            assert!(!is_list(other), "{other}");
+            assert!(!is_list_name(other), "{other}");
         }
     }
 }

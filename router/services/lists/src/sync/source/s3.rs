@@ -5,65 +5,65 @@ use futures::{StreamExt, TryStreamExt};
 use opendal::Operator;
 use opendal::options::{ListOptions, ReaderOptions};
 
-use super::{Fetched, Location, MAX_OFFERS, Offer, SourceError, is_list, too_many};
+use super::{FetchOutcome, Location, MAX_SOURCE_FILES, RemoteFile, SourceError, is_list_name, too_many_files};
 use crate::sync::download::Download;
 
-/// Files of a bucket under one prefix, those of deeper folders left out.
-pub struct S3 {
+/// The objects directly under one prefix of a bucket, excluding subdirectories.
+pub struct S3Source {
     bucket: Operator,
 }
 
-// === impl S3 ===
+// === impl S3Source ===
 
-impl S3 {
-    /// The files of a bucket.
+impl S3Source {
+    /// Creates the source for an `s3://` URL.
     pub fn new(
-        place: &Location,
+        location: &Location,
         key: Option<&str>,
         options: &SyncOptions,
-        limit: &RateLimit,
+        rate_limit: &RateLimit,
     ) -> Result<Self, SourceError> {
-        Ok(Self { bucket: bucket(place, key, options, limit)? })
+        Ok(Self { bucket: bucket(location, key, options, rate_limit)? })
     }
 
-    /// The files under the prefix.
-    pub async fn list(&self) -> Result<Vec<Offer>, SourceError> {
-        let failed = |why| bucket_error(&why, "cannot list the bucket");
-        let mut entries = self.bucket.lister_options("/", ListOptions::default()).await.map_err(failed)?;
-        let mut offers = Vec::new();
-        while let Some(entry) = entries.try_next().await.map_err(failed)? {
+    /// Lists the files under the prefix.
+    pub async fn list(&self) -> Result<Vec<RemoteFile>, SourceError> {
+        let to_error = |error| bucket_error(&error, "cannot list the bucket");
+        let mut entries = self.bucket.lister_options("/", ListOptions::default()).await.map_err(to_error)?;
+        let mut files = Vec::new();
+        while let Some(entry) = entries.try_next().await.map_err(to_error)? {
             let metadata = entry.metadata();
-            if !metadata.is_file() || !is_list(entry.name()) {
+            if !metadata.is_file() || !is_list_name(entry.name()) {
                 continue;
             }
-            if offers.len() == MAX_OFFERS {
-                return Err(too_many());
+            if files.len() == MAX_SOURCE_FILES {
+                return Err(too_many_files());
             }
-            let modified = metadata.last_modified().map(|at| at.into_inner().as_millisecond());
-            offers.push(Offer {
+            let modified = metadata.last_modified().map(|time| time.into_inner().as_millisecond());
+            files.push(RemoteFile {
                 name: entry.name().into(),
                 path: entry.path().into(),
                 bytes: Some(metadata.content_length()),
                 modified_ms: modified.and_then(|ms| u64::try_from(ms).ok()),
-                mark: metadata.etag().unwrap_or_default().into(),
+                etag: metadata.etag().unwrap_or_default().into(),
             });
         }
-        Ok(offers)
+        Ok(files)
     }
 
-    /// Downloads a file, if it is still the one that was listed.
-    pub async fn fetch(&self, offer: &Offer, mut download: Download) -> Result<Fetched, SourceError> {
-        let if_match = (!offer.mark.is_empty()).then(|| offer.mark.clone());
+    /// Downloads a file. Fails if its ETag changed since it was listed.
+    pub async fn fetch(&self, remote: &RemoteFile, mut download: Download) -> Result<FetchOutcome, SourceError> {
+        let if_match = (!remote.etag.is_empty()).then(|| remote.etag.clone());
         let options = ReaderOptions { if_match, ..ReaderOptions::default() };
-        let failed = |why| bucket_error(&why, "cannot read the file");
-        let reader = self.bucket.reader_options(&offer.path, options).await.map_err(failed)?;
-        let mut body = reader.into_stream(..).await.map_err(failed)?;
-        while let Some(piece) = body.next().await {
-            for piece in piece.map_err(failed)? {
-                download = download.write(piece).await?;
+        let to_error = |error| bucket_error(&error, "cannot read the file");
+        let reader = self.bucket.reader_options(&remote.path, options).await.map_err(to_error)?;
+        let mut body = reader.into_stream(..).await.map_err(to_error)?;
+        while let Some(chunk) = body.next().await {
+            for chunk in chunk.map_err(to_error)? {
+                download = download.write(chunk).await?;
             }
         }
-        let file = download.finish(offer.name.clone(), offer.bytes)?;
-        Ok(Fetched::Whole { file, mark: offer.mark.clone() })
+        let file = download.finish(remote.name.clone(), remote.bytes)?;
+        Ok(FetchOutcome::Downloaded { file, etag: remote.etag.clone() })
     }
 }

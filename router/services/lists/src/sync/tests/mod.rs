@@ -1,4 +1,4 @@
-//! Whole syncs against sources that fail on demand, into a cluster that fails on demand.
+//! End-to-end sync tests, with fault injection in the list sources and the in-memory cluster.
 
 mod claims;
 mod http;
@@ -7,23 +7,23 @@ mod s3;
 mod server;
 mod sftp;
 
-use dnc_cluster::testing::Fake;
-use dnc_core::registry::{Fetch, SealedKey, Settings};
+use dnc_cluster::testing::FakeCluster;
+use dnc_core::registry::{FetchSettings, SealedKey, Settings};
 
 use dnc_remote::SyncOptions;
 
 use super::*;
 
-/// Two numbers of area 201.
+/// A list of 2 numbers in area code 201.
 const LIST: &str = "201,5550100\n201,5550101\n";
 
-/// What a test syncs.
-struct Bench {
-    fake: Fake,
+/// An in-memory cluster and the sync service of one router.
+struct Fixture {
+    fake: FakeCluster,
     syncs: Syncs,
 }
 
-/// Limits that make a test end soon.
+/// Short timeouts and retry delays that keep the tests fast.
 fn options() -> SyncOptions {
     SyncOptions {
         settle_s: 0,
@@ -37,212 +37,214 @@ fn options() -> SyncOptions {
     }
 }
 
-/// The name of a list of yesterday for an area, as the national registry gives it.
+/// Returns the file name that the National DNC Registry would give yesterday's list for `area`.
 fn list_name(area: &str) -> String {
-    let yesterday = clock::today().yesterday().expect("there is one");
+    let yesterday = clock::today().yesterday().expect("date in range");
     format!("{yesterday}_{area}_x.txt")
 }
 
-// === impl Bench ===
+// === impl Fixture ===
 
-impl Bench {
-    /// A cluster whose registry `federal` has this source.
+impl Fixture {
+    /// Creates a cluster whose `federal` registry syncs from `url`.
     fn new(url: &str, options: SyncOptions) -> Self {
-        Self::on(Fake::founded(), url, options)
+        Self::with_cluster(FakeCluster::bootstrapped(), url, options)
     }
 
-    fn on(fake: Fake, url: &str, sync: SyncOptions) -> Self {
+    fn with_cluster(fake: FakeCluster, url: &str, sync: SyncOptions) -> Self {
         let mut options = Options { sync, ..Options::default() };
         options.import.max_bytes = 100_000;
         let (options, stop) = (Arc::new(options), CancellationToken::new());
         let imports = Imports::new(fake.shared(), Arc::clone(&options), stop.clone());
-        let syncs = Syncs::new(fake.shared(), imports, options, Secrets::default(), stop).on_router("r1:1");
-        let bench = Self { fake, syncs };
-        bench.set(|fetch| fetch.url = url.into());
-        bench
+        let syncs = Syncs::new(fake.shared(), imports, options, Secrets::default(), stop).with_address("r1:1");
+        let fixture = Self { fake, syncs };
+        fixture.update_fetch(|fetch| fetch.url = url.into());
+        fixture
     }
 
-    /// The same, with a key for its source.
+    /// Stores an encrypted key for the source.
     fn with_key(self, key: &str) -> Self {
         let secrets = crate::test_secrets(7);
-        let sealed: SealedKey = secrets.seal(self.registry().id, key).expect("sealed");
-        self.set(|fetch| fetch.key = Some(sealed));
+        let encrypted: SealedKey = secrets.seal(self.registry().id, key).expect("encrypted");
+        self.update_fetch(|fetch| fetch.key = Some(encrypted));
         Self { syncs: self.syncs.with_secrets(secrets), ..self }
     }
 
     fn registry(&self) -> Registry {
-        self.fake.known().catalog.registry_named("federal").expect("founded").clone()
+        self.fake.snapshot().catalog.registry_named("federal").expect("registry exists").clone()
     }
 
-    /// Changes where lists come from.
-    fn set(&self, change: impl FnOnce(&mut Fetch)) {
+    /// Updates the fetch settings of the `federal` registry.
+    fn update_fetch(&self, change: impl FnOnce(&mut FetchSettings)) {
         let registry = self.registry();
-        let none = Fetch { url: String::new(), lookup_url: String::new(), key: None };
-        let mut fetch = registry.settings.fetch.clone().unwrap_or(none);
+        let empty = FetchSettings { url: String::new(), lookup_url: String::new(), key: None };
+        let mut fetch = registry.settings.fetch.clone().unwrap_or(empty);
         change(&mut fetch);
-        // As fast as it can be.
+        // Effectively disable the rate limit.
         let settings = Settings { fetch: Some(fetch), rate_limit: u16::MAX, ..registry.settings };
         self.fake.change(Change::UpdateRegistry { registry: registry.id, edition: registry.edition, settings });
     }
 
-    /// Syncs, and gives what came of it.
+    /// Runs a sync to completion and returns its history record.
     async fn sync(&self) -> SyncRecord {
         let started = self.syncs.start("federal").await.expect("started");
-        self.syncs.wait(&started, MAX_WAIT).await.expect("ended in time")
+        self.syncs.wait(&started, MAX_WAIT).await.expect("the sync should finish")
     }
 
-    /// Numbers of the active version.
-    fn numbers(&self) -> usize {
+    /// Counts the numbers in the active version.
+    fn listed_count(&self) -> usize {
         self.fake.numbers("federal").len()
     }
 }
 
 #[tokio::test]
-async fn files_put_into_a_folder_are_loaded_once_and_together() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let put = |name: &str, content: &str| std::fs::write(folder.path().join(name), content).expect("written");
-    let bench = Bench::new(&format!("file://{}", folder.path().display()), options());
-    let nothing = bench.sync().await;
-    assert_eq!((nothing.outcome, nothing.message.as_str()), (Outcome::Skipped, "the source has no list yet"));
+async fn directory_files_are_imported_together_and_once() {
+    let dir = tempfile::tempdir().expect("temp dir");
+    let write = |name: &str, content: &str| std::fs::write(dir.path().join(name), content).expect("written");
+    let fixture = Fixture::new(&format!("file://{}", dir.path().display()), options());
+    let empty = fixture.sync().await;
+    assert_eq!((empty.outcome, empty.message.as_str()), (Outcome::Skipped, "the source has no list yet"));
 
-    put(&list_name("201"), LIST);
-    put(&list_name("818"), "818,5550100\n");
-    put("half.txt.part", "201,55501");
-    let first = bench.sync().await;
+    write(&list_name("201"), LIST);
+    write(&list_name("818"), "818,5550100\n");
+    write("half.txt.part", "201,55501");
+    let first = fixture.sync().await;
     assert_eq!((first.outcome, first.added, first.removed), (Outcome::Done, 3, 0), "{first:?}");
-    assert_eq!((first.trigger, first.version), (Trigger::Request, bench.registry().active));
+    assert_eq!((first.trigger, first.version), (Trigger::Request, fixture.registry().active));
 
-    let again = bench.sync().await;
+    let again = fixture.sync().await;
     assert_eq!(again.outcome, Outcome::Skipped, "{again:?}");
     assert!(again.message.contains("is up to date"), "{}", again.message);
 
-    put(&list_name("201"), "201,5550101\n");
-    let changed = bench.sync().await;
-    assert_eq!((changed.outcome, changed.removed, bench.numbers()), (Outcome::Done, 1, 2), "{changed:?}");
+    write(&list_name("201"), "201,5550101\n");
+    let changed = fixture.sync().await;
+    assert_eq!((changed.outcome, changed.removed, fixture.listed_count()), (Outcome::Done, 1, 2), "{changed:?}");
 }
 
 #[tokio::test]
-async fn a_bad_list_leaves_the_one_before_and_says_where_it_is_bad() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let put = |content: &str| std::fs::write(folder.path().join(list_name("201")), content).expect("written");
-    let bench = Bench::new(&format!("file://{}", folder.path().display()), options());
-    put(LIST);
-    assert_eq!(bench.sync().await.outcome, Outcome::Done);
-    put("201,5550100\n201,555x1999\n");
-    let bad = bench.sync().await;
-    assert_eq!((bad.outcome, bench.numbers()), (Outcome::Failed, 2), "{bad:?}");
+async fn invalid_list_keeps_active_version_and_reports_the_line() {
+    let dir = tempfile::tempdir().expect("temp dir");
+    let write = |content: &str| std::fs::write(dir.path().join(list_name("201")), content).expect("written");
+    let fixture = Fixture::new(&format!("file://{}", dir.path().display()), options());
+    write(LIST);
+    assert_eq!(fixture.sync().await.outcome, Outcome::Done);
+    write("201,5550100\n201,555x1999\n");
+    let bad = fixture.sync().await;
+    assert_eq!((bad.outcome, fixture.listed_count()), (Outcome::Failed, 2), "{bad:?}");
     assert!(bad.message.contains("line 2") && !bad.message.contains("x1999"), "{}", bad.message);
-    assert_eq!(bench.registry().state_at(u64::MAX), dnc_core::registry::RegistryState::Error);
-    put(LIST);
-    assert_eq!(bench.sync().await.outcome, Outcome::Skipped);
+    assert_eq!(fixture.registry().state_at(u64::MAX), dnc_core::registry::RegistryState::Error);
+    write(LIST);
+    assert_eq!(fixture.sync().await.outcome, Outcome::Skipped);
 }
 
 #[tokio::test]
 async fn only_a_registry_that_has_a_source_and_is_active_is_synced() {
-    let bench = Bench::new("file:///nowhere", options());
-    assert!(matches!(bench.syncs.start("nobody").await, Err(Error::UnknownRegistry)));
-    assert!(matches!(bench.syncs.start("internal").await, Err(Error::Live(_))));
-    bench.fake.registry("tx", RegistryKind::State);
-    assert!(matches!(bench.syncs.start("tx").await, Err(Error::NoSource(_))));
-    assert!(matches!(bench.syncs.start_all(RegistryKind::State, Some("TX")).await, Err(Error::NoneOfThem(_))));
-    let registry = bench.registry();
+    let fixture = Fixture::new("file:///nowhere", options());
+    assert!(matches!(fixture.syncs.start("nobody").await, Err(Error::UnknownRegistry)));
+    assert!(matches!(fixture.syncs.start("internal").await, Err(Error::OptOutRegistry(_))));
+    fixture.fake.create_registry("tx", RegistryKind::State);
+    assert!(matches!(fixture.syncs.start("tx").await, Err(Error::NoSource(_))));
+    assert!(matches!(
+        fixture.syncs.start_all(RegistryKind::State, Some("TX")).await,
+        Err(Error::NoMatchingRegistry(_))
+    ));
+    let registry = fixture.registry();
     let settings = Settings { enabled: false, ..registry.settings.clone() };
-    bench.fake.change(Change::UpdateRegistry { registry: registry.id, edition: registry.edition, settings });
-    assert!(matches!(bench.syncs.start("1").await, Err(Error::Inactive(_))));
+    fixture.fake.change(Change::UpdateRegistry { registry: registry.id, edition: registry.edition, settings });
+    assert!(matches!(fixture.syncs.start("1").await, Err(Error::Inactive(_))));
 }
 
 #[tokio::test]
-async fn registries_are_started_by_type_and_place() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let bench = Bench::new(&format!("file://{}", folder.path().display()), options());
-    let started = bench.syncs.start_all(RegistryKind::Federal, None).await.expect("started");
+async fn start_all_matches_type_and_jurisdiction() {
+    let dir = tempfile::tempdir().expect("temp dir");
+    let fixture = Fixture::new(&format!("file://{}", dir.path().display()), options());
+    let started = fixture.syncs.start_all(RegistryKind::Federal, None).await.expect("started");
     assert_eq!(started.len(), 1);
-    assert!(same_place("TX", "us-tx") && same_place("US-TX", "tx") && !same_place("TX", "T"));
+    assert!(same_jurisdiction("TX", "us-tx") && same_jurisdiction("US-TX", "tx") && !same_jurisdiction("TX", "T"));
 }
 
-/// The day so many days ago.
-fn day(ago: i64) -> jiff::civil::Date {
-    clock::today().checked_sub(jiff::SignedDuration::from_hours(24 * ago)).expect("a day")
+fn days_ago(days: i64) -> jiff::civil::Date {
+    clock::today().checked_sub(jiff::SignedDuration::from_hours(24 * days)).expect("date in range")
 }
 
 #[tokio::test]
-async fn all_change_lists_are_applied_in_their_order_and_a_gap_among_them_is_held() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let put = |name: String, content: &str| std::fs::write(folder.path().join(name), content).expect("written");
-    let changes = |ago: i64, lines: &[(u32, char)]| {
-        let line = |(line, action): &(u32, char)| format!("201555{line:04},{}T12:00:00,{action}\n", day(ago));
-        put(format!("{}_201_new.txt", day(ago)), &lines.iter().map(line).collect::<String>());
+async fn change_lists_apply_in_order_and_a_gap_is_held() {
+    let dir = tempfile::tempdir().expect("temp dir");
+    let write = |name: String, content: &str| std::fs::write(dir.path().join(name), content).expect("written");
+    let write_changes = |days: i64, lines: &[(u32, char)]| {
+        let line = |(line, action): &(u32, char)| format!("201555{line:04},{}T12:00:00,{action}\n", days_ago(days));
+        write(format!("{}_201_new.txt", days_ago(days)), &lines.iter().map(line).collect::<String>());
     };
-    let bench = Bench::new(&format!("file://{}", folder.path().display()), options());
-    put(format!("{}_201_full.txt", day(9)), "201,5550100\n201,5550101\n201,5550102\n");
-    // An older one, as folders keep them.
-    put(format!("{}_201_full.txt", day(20)), "201,5550199\n");
-    changes(8, &[(103, 'A'), (104, 'A')]);
-    changes(7, &[(104, 'D'), (105, 'A')]);
-    let first = bench.sync().await;
-    assert_eq!((first.outcome, bench.numbers()), (Outcome::Done, 5), "{first:?}");
-    let again = bench.sync().await;
+    let fixture = Fixture::new(&format!("file://{}", dir.path().display()), options());
+    write(format!("{}_201_full.txt", days_ago(9)), "201,5550100\n201,5550101\n201,5550102\n");
+    // An older full list that is still in the directory.
+    write(format!("{}_201_full.txt", days_ago(20)), "201,5550199\n");
+    write_changes(8, &[(103, 'A'), (104, 'A')]);
+    write_changes(7, &[(104, 'D'), (105, 'A')]);
+    let first = fixture.sync().await;
+    assert_eq!((first.outcome, fixture.listed_count()), (Outcome::Done, 5), "{first:?}");
+    let again = fixture.sync().await;
     assert_eq!(again.outcome, Outcome::Skipped, "{again:?}");
 
-    changes(5, &[(100, 'D'), (107, 'A')]);
-    let held = bench.sync().await;
-    assert_eq!((held.outcome, bench.numbers()), (Outcome::Held, 5), "{held:?}");
+    write_changes(5, &[(100, 'D'), (107, 'A')]);
+    let held = fixture.sync().await;
+    assert_eq!((held.outcome, fixture.listed_count()), (Outcome::Held, 5), "{held:?}");
     assert!(held.message.contains("a change list may be missing"), "{}", held.message);
-    assert_eq!(bench.sync().await.outcome, Outcome::Skipped, "it waits, and is not loaded again");
-    changes(6, &[(106, 'A')]);
-    let joined = bench.sync().await;
-    assert_eq!((joined.outcome, bench.numbers()), (Outcome::Done, 6), "{joined:?}");
+    assert_eq!(fixture.sync().await.outcome, Outcome::Skipped, "a held list must not be reimported");
+    write_changes(6, &[(106, 'A')]);
+    let gap_filled = fixture.sync().await;
+    assert_eq!((gap_filled.outcome, fixture.listed_count()), (Outcome::Done, 6), "{gap_filled:?}");
 }
 
 #[tokio::test]
-async fn files_that_stand_beside_each_other_are_loaded_together_and_dated_ones_follow_each_other() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let put = |name: &str, content: &str| std::fs::write(folder.path().join(name), content).expect("written");
-    let bench = Bench::new("file:///nowhere", options());
-    bench.fake.registry("people", RegistryKind::Litigation);
-    let people = || bench.fake.known().catalog.registry_named("people").expect("made").clone();
-    let url = format!("file://{}", folder.path().display());
-    let fetch = Fetch { url, lookup_url: String::new(), key: None };
+async fn unrelated_files_are_merged_and_newer_dates_supersede() {
+    let dir = tempfile::tempdir().expect("temp dir");
+    let write = |name: &str, content: &str| std::fs::write(dir.path().join(name), content).expect("written");
+    let fixture = Fixture::new("file:///nowhere", options());
+    fixture.fake.create_registry("people", RegistryKind::Litigation);
+    let people = || fixture.fake.snapshot().catalog.registry_named("people").expect("registry exists").clone();
+    let url = format!("file://{}", dir.path().display());
+    let fetch = FetchSettings { url, lookup_url: String::new(), key: None };
     let settings = Settings { fetch: Some(fetch), rate_limit: 1_000, ..people().settings };
-    bench.fake.change(Change::UpdateRegistry { registry: people().id, edition: people().edition, settings });
+    fixture.fake.change(Change::UpdateRegistry { registry: people().id, edition: people().edition, settings });
     let sync = async || {
-        let started = bench.syncs.start("people").await.expect("started");
-        bench.syncs.wait(&started, MAX_WAIT).await.expect("ended")
+        let started = fixture.syncs.start("people").await.expect("started");
+        fixture.syncs.wait(&started, MAX_WAIT).await.expect("the sync should finish")
     };
-    put("east.csv", "phone\n2015550100\n2015550101\n");
-    put("west.csv", "phone\n2135550100\n2135550101\n2135550102\n");
-    put("north-2026-11-02.csv", "phone\n2075550100\n2075550101\n");
-    put("north-2026-11-09.csv", "phone\n2075550101\n2075550102\n");
+    write("east.csv", "phone\n2015550100\n2015550101\n");
+    write("west.csv", "phone\n2135550100\n2135550101\n2135550102\n");
+    write("north-2026-11-02.csv", "phone\n2075550100\n2075550101\n");
+    write("north-2026-11-09.csv", "phone\n2075550101\n2075550102\n");
     let first = sync().await;
     assert_eq!((first.outcome, first.added), (Outcome::Done, 7), "{first:?}");
     assert_eq!(sync().await.outcome, Outcome::Skipped);
-    // A file is gone: what it held stays listed until somebody says so.
-    std::fs::remove_file(folder.path().join("west.csv")).expect("removed");
+    // The numbers of a deleted file stay listed until an operator forces the new version.
+    std::fs::remove_file(dir.path().join("west.csv")).expect("removed");
     let held = sync().await;
-    assert_eq!((held.outcome, bench.fake.numbers("people").len()), (Outcome::Held, 7), "{held:?}");
+    assert_eq!((held.outcome, fixture.fake.numbers("people").len()), (Outcome::Held, 7), "{held:?}");
 }
 
 #[tokio::test]
-async fn lists_of_a_state_are_told_apart_by_the_pattern_that_is_set_for_their_names() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let put = |name: String, content: &str| std::fs::write(folder.path().join(name), content).expect("written");
-    let bench = Bench::new("file:///nowhere", options());
-    bench.fake.registry("tx", RegistryKind::State);
-    let texas = || bench.fake.known().catalog.registry_named("tx").expect("made").clone();
-    let url = format!("file://{}", folder.path().display());
-    let fetch = Some(Fetch { url, lookup_url: String::new(), key: None });
-    let reading = dnc_core::registry::Reading {
-        names: Some("no call {date:%m%d%Y}".parse().expect("a pattern")),
-        covers: Some(dnc_core::tenant::AreaSet::These(["214".parse().expect("an area")].into())),
+async fn file_name_pattern_selects_the_newest_state_list() {
+    let dir = tempfile::tempdir().expect("temp dir");
+    let write = |name: String, content: &str| std::fs::write(dir.path().join(name), content).expect("written");
+    let fixture = Fixture::new("file:///nowhere", options());
+    fixture.fake.create_registry("tx", RegistryKind::State);
+    let texas = || fixture.fake.snapshot().catalog.registry_named("tx").expect("registry exists").clone();
+    let url = format!("file://{}", dir.path().display());
+    let fetch = Some(FetchSettings { url, lookup_url: String::new(), key: None });
+    let reading = dnc_core::registry::ParseSettings {
+        names: Some("no call {date:%m%d%Y}".parse().expect("valid pattern")),
+        covers: Some(dnc_core::tenant::AreaSet::These(["214".parse().expect("valid area code")].into())),
         ..Default::default()
     };
     let settings = Settings { jurisdiction: "TX".into(), fetch, reading, rate_limit: 1_000, ..texas().settings };
-    bench.fake.change(Change::UpdateRegistry { registry: texas().id, edition: texas().edition, settings });
-    let named = |ago: i64| format!("no call {}.csv", day(ago).strftime("%m%d%Y"));
-    put(named(100), "phone\n2145550100\n2145550101\n");
-    put(named(9), "phone\n2145550101\n2145550102\n2145550103\n");
-    let started = bench.syncs.start("tx").await.expect("started");
-    let done = bench.syncs.wait(&started, MAX_WAIT).await.expect("ended");
-    assert_eq!((done.outcome, done.added), (Outcome::Done, 3), "the newest alone: {done:?}");
-    assert_eq!(texas().active_version().expect("active").1.coverage.oldest(), Some(day(9)));
+    fixture.fake.change(Change::UpdateRegistry { registry: texas().id, edition: texas().edition, settings });
+    let file_name = |days: i64| format!("no call {}.csv", days_ago(days).strftime("%m%d%Y"));
+    write(file_name(100), "phone\n2145550100\n2145550101\n");
+    write(file_name(9), "phone\n2145550101\n2145550102\n2145550103\n");
+    let started = fixture.syncs.start("tx").await.expect("started");
+    let record = fixture.syncs.wait(&started, MAX_WAIT).await.expect("the sync should finish");
+    assert_eq!((record.outcome, record.added), (Outcome::Done, 3), "expected only the newest file: {record:?}");
+    assert_eq!(texas().active_version().expect("active").1.coverage.oldest_list_date(), Some(days_ago(9)));
 }

@@ -1,11 +1,11 @@
-//! Object storage, stood in for by a server that speaks as much of S3 as a list needs: listing, and reading an object.
+//! Tests of syncs from S3, against a mock server that can only list and read objects.
 
-use super::server::{Reply, Server};
+use super::server::{MockServer, Reply};
 use super::*;
 
-/// A bucket with one list and what is none.
-async fn bucket(content: &'static str) -> Server {
-    Server::start_with(move |request| {
+/// Starts a mock bucket with one list, plus a partial file and a subdirectory that must be ignored.
+async fn mock_bucket(content: &'static str) -> MockServer {
+    MockServer::start_with(move |request| {
         let name = list_name("201");
         let line = request.lines().next().unwrap_or_default().to_owned();
         if line.starts_with("GET /lists") && line.contains("list-type=2") {
@@ -31,35 +31,35 @@ async fn bucket(content: &'static str) -> Server {
     .await
 }
 
-fn options_for(server: &Server) -> SyncOptions {
+fn options_for(server: &MockServer) -> SyncOptions {
     SyncOptions { s3_endpoint: server.url(""), ..options() }
 }
 
 #[tokio::test]
 async fn a_list_in_a_bucket_is_loaded_once() {
-    let server = bucket(LIST).await;
-    let bench = Bench::new("s3://lists/federal", options_for(&server)).with_key("id:secret");
-    let done = bench.sync().await;
-    assert_eq!((done.outcome, done.added), (Outcome::Done, 2), "{done:?} {:?}", server.requests());
-    let again = bench.sync().await;
+    let server = mock_bucket(LIST).await;
+    let fixture = Fixture::new("s3://lists/federal", options_for(&server)).with_key("id:secret");
+    let record = fixture.sync().await;
+    assert_eq!((record.outcome, record.added), (Outcome::Done, 2), "{record:?} {:?}", server.requests());
+    let again = fixture.sync().await;
     assert_eq!(again.outcome, Outcome::Skipped, "{again:?}");
     let requests = server.requests();
     assert!(requests.iter().all(|request| request.contains("AWS4-HMAC-SHA256 Credential=id/")), "{requests:?}");
     assert!(requests.iter().all(|request| !request.contains("secret")), "{requests:?}");
     let reads = requests.iter().filter(|request| request.contains(&list_name("201"))).count();
-    assert_eq!(reads, 1, "what has the same mark is not read again");
+    assert_eq!(reads, 1, "an object with an unchanged ETag must not be downloaded again");
 }
 
 #[tokio::test]
-async fn a_bucket_that_refuses_is_an_error_in_plain_words() {
-    let server = bucket(LIST).await;
-    let bench = Bench::new("s3://others/federal", options_for(&server)).with_key("id:secret");
-    let failed = bench.sync().await;
+async fn credential_errors_are_explained_without_the_secret() {
+    let server = mock_bucket(LIST).await;
+    let fixture = Fixture::new("s3://others/federal", options_for(&server)).with_key("id:secret");
+    let failed = fixture.sync().await;
     assert_eq!(failed.outcome, Outcome::Failed);
     assert!(failed.message.contains("the key is wrong or missing"), "{}", failed.message);
     assert!(!failed.message.contains("secret"), "{}", failed.message);
-    let no_pair = Bench::new("s3://lists/federal", options_for(&server)).with_key("secret");
-    let failed = no_pair.sync().await;
+    let malformed_key = Fixture::new("s3://lists/federal", options_for(&server)).with_key("secret");
+    let failed = malformed_key.sync().await;
     assert!(
         failed.message.contains("ACCESS_KEY_ID:SECRET_ACCESS_KEY") && !failed.message.contains("secret,"),
         "{}",

@@ -1,6 +1,7 @@
-//! A real SFTP server: Debian's, as a child of the test, on a loopback port, with keys of its own.
+//! Tests of syncs from a real SFTP server: Debian's `sshd`, run as a child process on a loopback port with generated
+//! keys.
 //!
-//! `tools/setup.sh --tests` installs it. Without it these tests fail.
+//! `tools/setup.sh --tests` installs it. Without it, these tests fail.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -12,10 +13,10 @@ use super::*;
 
 const SSHD: &str = "/usr/sbin/sshd";
 
-/// An SFTP server; ends with the test.
+/// An `sshd` process that is killed on drop.
 struct Sshd {
     child: Child,
-    folder: TempDir,
+    dir: TempDir,
     port: u16,
 }
 
@@ -29,47 +30,47 @@ impl Drop for Sshd {
 impl Sshd {
     async fn start() -> Self {
         assert!(Path::new(SSHD).exists(), "{SSHD} is missing; install it with tools/setup.sh --tests");
-        // Not in /tmp itself: sshd wants no folder above that others can write to, unless it is told not to mind.
-        let folder = tempfile::tempdir().expect("a folder");
+        // Not directly in /tmp: sshd rejects parent directories that others can write to, unless `StrictModes` is off.
+        let dir = tempfile::tempdir().expect("temp dir");
         for key in ["host", "user", "stranger"] {
-            let made = Command::new("ssh-keygen")
+            let status = Command::new("ssh-keygen")
                 .args(["-q", "-t", "ed25519", "-N", "", "-f"])
-                .arg(folder.path().join(key))
+                .arg(dir.path().join(key))
                 .status();
-            assert!(made.expect("ssh-keygen runs").success());
+            assert!(status.expect("ssh-keygen runs").success());
         }
-        std::fs::create_dir(folder.path().join("lists")).expect("made");
-        let port = std::net::TcpListener::bind("127.0.0.1:0").and_then(|l| l.local_addr()).expect("a port").port();
-        let at = |name: &str| folder.path().join(name).display().to_string();
+        std::fs::create_dir(dir.path().join("lists")).expect("created");
+        let port = std::net::TcpListener::bind("127.0.0.1:0").and_then(|l| l.local_addr()).expect("free port").port();
+        let path_of = |name: &str| dir.path().join(name).display().to_string();
         let config = format!(
             "ListenAddress 127.0.0.1:{port}\nHostKey {}\nAuthorizedKeysFile {}\nPidFile none\nStrictModes no\n\
              UsePAM no\nPasswordAuthentication no\nKbdInteractiveAuthentication no\nPermitRootLogin yes\n\
              Subsystem sftp internal-sftp\n",
-            at("host"),
-            at("user.pub")
+            path_of("host"),
+            path_of("user.pub")
         );
-        std::fs::write(folder.path().join("config"), config).expect("written");
-        let host = std::fs::read_to_string(folder.path().join("host.pub")).expect("a key");
-        std::fs::write(folder.path().join("known"), format!("[127.0.0.1]:{port} {host}")).expect("written");
-        // sshd will have this folder where it runs as root.
+        std::fs::write(dir.path().join("config"), config).expect("written");
+        let host = std::fs::read_to_string(dir.path().join("host.pub")).expect("readable key file");
+        std::fs::write(dir.path().join("known"), format!("[127.0.0.1]:{port} {host}")).expect("written");
+        // sshd requires this directory when it runs as root.
         let _ = std::fs::create_dir_all("/run/sshd");
         let child = Command::new(SSHD)
             .args(["-D", "-e", "-f"])
-            .arg(folder.path().join("config"))
+            .arg(dir.path().join("config"))
             .stderr(Stdio::null())
             .spawn()
             .expect("sshd starts");
-        let server = Self { child, folder, port };
+        let server = Self { child, dir, port };
         let deadline = Instant::now() + Duration::from_secs(20);
         while TcpStream::connect(("127.0.0.1", port)).await.is_err() {
-            assert!(Instant::now() < deadline, "sshd does not listen");
+            assert!(Instant::now() < deadline, "sshd did not start listening");
             tokio::task::yield_now().await;
         }
         server
     }
 
     fn path(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
+        self.dir.path().join(name)
     }
 
     fn url(&self) -> String {
@@ -77,10 +78,10 @@ impl Sshd {
         format!("sftp://{user}@127.0.0.1:{}{}", self.port, self.path("lists").display())
     }
 
-    fn options(&self, key: &str, known: &str) -> SyncOptions {
+    fn options(&self, key: &str, known_hosts: &str) -> SyncOptions {
         SyncOptions {
             sftp_key_file: self.path(key).display().to_string(),
-            sftp_known_hosts: self.path(known).display().to_string(),
+            sftp_known_hosts: self.path(known_hosts).display().to_string(),
             idle_ms: 5_000,
             ..options()
         }
@@ -90,46 +91,47 @@ impl Sshd {
 #[tokio::test]
 async fn lists_are_fetched_from_a_real_server() {
     let server = Sshd::start().await;
-    let put = |name: &str, content: &str| std::fs::write(server.path("lists").join(name), content).expect("written");
-    put(&list_name("201"), LIST);
-    put(&list_name("818"), "818,5550100\n");
-    put("half.txt.filepart", "201,55");
-    let bench = Bench::new(&server.url(), server.options("user", "known"));
-    let done = bench.sync().await;
-    assert_eq!((done.outcome, done.added), (Outcome::Done, 3), "{done:?}");
-    let again = bench.sync().await;
+    let write = |name: &str, content: &str| std::fs::write(server.path("lists").join(name), content).expect("written");
+    write(&list_name("201"), LIST);
+    write(&list_name("818"), "818,5550100\n");
+    write("half.txt.filepart", "201,55");
+    let fixture = Fixture::new(&server.url(), server.options("user", "known"));
+    let record = fixture.sync().await;
+    assert_eq!((record.outcome, record.added), (Outcome::Done, 3), "{record:?}");
+    let again = fixture.sync().await;
     assert_eq!(again.outcome, Outcome::Skipped, "{again:?}");
-    // More than one packet.
+    // A file that spans several SFTP packets.
     let large: String = (0..6_000).map(|line| format!("201,555{line:04}\n")).collect();
-    put(&list_name("201"), &large);
-    let more = bench.sync().await;
-    assert_eq!((more.outcome, bench.numbers()), (Outcome::Done, 6_001), "{more:?}");
+    write(&list_name("201"), &large);
+    let more = fixture.sync().await;
+    assert_eq!((more.outcome, fixture.listed_count()), (Outcome::Done, 6_001), "{more:?}");
 }
 
 #[tokio::test]
-async fn a_key_can_be_the_registrys_own() {
+async fn private_key_can_be_stored_in_the_registry() {
     let server = Sshd::start().await;
     std::fs::write(server.path("lists").join(list_name("201")), LIST).expect("written");
-    let key = std::fs::read_to_string(server.path("user")).expect("a key");
-    let bench = Bench::new(&server.url(), SyncOptions { sftp_key_file: String::new(), ..server.options("", "known") });
-    let bench = bench.with_key(&key);
-    let done = bench.sync().await;
-    assert_eq!(done.outcome, Outcome::Done, "{done:?}");
+    let key = std::fs::read_to_string(server.path("user")).expect("readable key file");
+    let fixture =
+        Fixture::new(&server.url(), SyncOptions { sftp_key_file: String::new(), ..server.options("", "known") });
+    let fixture = fixture.with_key(&key);
+    let record = fixture.sync().await;
+    assert_eq!(record.outcome, Outcome::Done, "{record:?}");
 }
 
 #[tokio::test]
-async fn strangers_on_either_side_are_refused() {
+async fn untrusted_user_and_host_keys_are_rejected() {
     let server = Sshd::start().await;
-    let says = async |options: SyncOptions, says: &str| {
-        let failed = Bench::new(&server.url(), options).sync().await;
+    let expect_error = async |options: SyncOptions, expect_error: &str| {
+        let failed = Fixture::new(&server.url(), options).sync().await;
         assert_eq!(failed.outcome, Outcome::Failed);
-        assert!(failed.message.contains(says), "{}", failed.message);
+        assert!(failed.message.contains(expect_error), "{}", failed.message);
     };
-    says(server.options("stranger", "known"), "rejected this user's key or password").await;
-    says(server.options("user", "nobody-known"), "not in the known hosts file").await;
-    let other = std::fs::read_to_string(server.path("stranger.pub")).expect("a key");
+    expect_error(server.options("stranger", "known"), "rejected this user's key or password").await;
+    expect_error(server.options("user", "nobody-known"), "not in the known hosts file").await;
+    let other = std::fs::read_to_string(server.path("stranger.pub")).expect("readable key file");
     std::fs::write(server.path("changed"), format!("[127.0.0.1]:{} {other}", server.port)).expect("written");
-    says(server.options("user", "changed"), "host key differs").await;
+    expect_error(server.options("user", "changed"), "host key differs").await;
     std::fs::remove_dir(server.path("lists")).expect("removed");
-    says(server.options("user", "known"), "not found").await;
+    expect_error(server.options("user", "known"), "not found").await;
 }

@@ -1,13 +1,13 @@
-//! Bulk writes of opt-outs and exemptions, with their gRPC responses.
+//! gRPC handlers for bulk writes of opt-outs and exemptions.
 
 use dnc_api::{Call, Error, Result};
-use dnc_core::failure::Invalid;
+use dnc_core::failure::InvalidField;
 use dnc_core::ids::TenantId;
 use dnc_diagnostic::Diagnostic;
 use dnc_proto::v1;
 
 use crate::OptOutsApi;
-use crate::suppress::{self, BulkAnswer, BulkItem, Outcome, Suppressions};
+use crate::suppress::{self, BulkItemResult, BulkWriteResult, Outcome, Suppressions};
 
 impl OptOutsApi {
     pub(crate) async fn bulk_add_suppressions(
@@ -16,8 +16,8 @@ impl OptOutsApi {
         tenant: TenantId,
         request: v1::BulkAddSuppressionsRequest,
     ) -> Result<v1::BulkSuppressionsResponse> {
-        let done = self.in_time(call).add_bulk(tenant, call.attributed(request)).await;
-        Ok(suppressions(done.map_err(|why| refused("items", why))?))
+        let result = self.suppressions_for(call).add_bulk(tenant, call.attributed(request)).await;
+        Ok(suppressions_response(result.map_err(|error| bulk_error("items", error))?))
     }
 
     pub(crate) async fn bulk_remove_suppressions(
@@ -26,8 +26,8 @@ impl OptOutsApi {
         tenant: TenantId,
         request: v1::BulkRemoveSuppressionsRequest,
     ) -> Result<v1::BulkSuppressionsResponse> {
-        let done = self.in_time(call).remove_bulk(tenant, call.attributed(request)).await;
-        Ok(suppressions(done.map_err(|why| refused("phone_numbers", why))?))
+        let result = self.suppressions_for(call).remove_bulk(tenant, call.attributed(request)).await;
+        Ok(suppressions_response(result.map_err(|error| bulk_error("phone_numbers", error))?))
     }
 
     pub(crate) async fn bulk_grant_exemptions(
@@ -36,8 +36,8 @@ impl OptOutsApi {
         tenant: TenantId,
         request: v1::BulkGrantExemptionsRequest,
     ) -> Result<v1::BulkExemptionsResponse> {
-        let done = self.exemptions.grant_bulk(tenant, call.attributed(request)).await;
-        Ok(exemptions(done.map_err(|why| refused("items", why))?))
+        let result = self.exemptions.grant_bulk(tenant, call.attributed(request)).await;
+        Ok(exemptions_response(result.map_err(|error| bulk_error("items", error))?))
     }
 
     pub(crate) async fn bulk_revoke_exemptions(
@@ -46,28 +46,28 @@ impl OptOutsApi {
         tenant: TenantId,
         request: v1::BulkRevokeExemptionsRequest,
     ) -> Result<v1::BulkExemptionsResponse> {
-        let done = self.exemptions.revoke_bulk(tenant, call.attributed(request)).await;
-        Ok(exemptions(done.map_err(|why| refused("items", why))?))
+        let result = self.exemptions.revoke_bulk(tenant, call.attributed(request)).await;
+        Ok(exemptions_response(result.map_err(|error| bulk_error("items", error))?))
     }
 
-    /// Stops writing before the client's timeout, so that the client learns the outcome of each item.
-    fn in_time(&self, call: &Call) -> Suppressions {
-        self.suppressions.within(dnc_pipeline::budget(call.timeout, call.settings.write_deadline))
+    /// Returns a handle that stops writing before the client's timeout, so that the client learns each item's outcome.
+    fn suppressions_for(&self, call: &Call) -> Suppressions {
+        self.suppressions.with_timeout(dnc_pipeline::budget(call.timeout, call.settings.write_deadline))
     }
 }
 
-/// The error of a bulk write, with the positions of its malformed items.
-fn refused(field: &'static str, why: suppress::Error) -> Error {
-    let suppress::Error::Malformed(faults) = &why else { return why.into() };
-    // The message of a status has a length limit.
-    let faults: Vec<String> =
-        faults.iter().take(100).map(|fault| format!("{field}[{}].{}", fault.position, fault.why)).collect();
-    Invalid::new(field, format!("{why}: {}", faults.join("; "))).with_code("invalid_items").into()
+/// Converts a bulk write's error, listing the positions of any malformed items.
+fn bulk_error(field: &'static str, error: suppress::Error) -> Error {
+    let suppress::Error::Malformed(item_errors) = &error else { return error.into() };
+    // A gRPC status message has a length limit.
+    let item_errors: Vec<String> =
+        item_errors.iter().take(100).map(|item| format!("{field}[{}].{}", item.position, item.error)).collect();
+    InvalidField::new(field, format!("{error}: {}", item_errors.join("; "))).with_code("invalid_items").into()
 }
 
-fn exemptions(answer: BulkAnswer) -> v1::BulkExemptionsResponse {
-    let result = |item: BulkItem| {
-        let (outcome, diagnostic) = outcome(item.outcome);
+fn exemptions_response(response: BulkWriteResult) -> v1::BulkExemptionsResponse {
+    let to_proto = |item: BulkItemResult| {
+        let (outcome, diagnostic) = outcome_to_proto(item.outcome);
         v1::ExemptionResult {
             outcome: outcome.into(),
             exemption_id: item.id.map_or_else(String::new, |id| id.to_string()),
@@ -77,21 +77,21 @@ fn exemptions(answer: BulkAnswer) -> v1::BulkExemptionsResponse {
             kept: item.kept,
         }
     };
-    let request_id = answer.request.to_string();
-    v1::BulkExemptionsResponse { request_id, results: answer.items.into_iter().map(result).collect() }
+    let request_id = response.request_id.to_string();
+    v1::BulkExemptionsResponse { request_id, results: response.items.into_iter().map(to_proto).collect() }
 }
 
-fn suppressions(answer: BulkAnswer) -> v1::BulkSuppressionsResponse {
+fn suppressions_response(response: BulkWriteResult) -> v1::BulkSuppressionsResponse {
     v1::BulkSuppressionsResponse {
-        request_id: answer.request.to_string(),
-        results: answer.items.into_iter().map(result).collect(),
-        notes: dnc_diagnostic::messages(&answer.notes),
-        diagnostics: answer.notes.into_iter().collect(),
+        request_id: response.request_id.to_string(),
+        results: response.items.into_iter().map(suppression_result).collect(),
+        notes: dnc_diagnostic::messages(&response.notes),
+        diagnostics: response.notes.into_iter().collect(),
     }
 }
 
-fn result(item: BulkItem) -> v1::SuppressionResult {
-    let (outcome, diagnostic) = outcome(item.outcome);
+fn suppression_result(item: BulkItemResult) -> v1::SuppressionResult {
+    let (outcome, diagnostic) = outcome_to_proto(item.outcome);
     v1::SuppressionResult {
         outcome: outcome.into(),
         suppression_id: item.id.map_or_else(String::new, |id| id.to_string()),
@@ -104,11 +104,11 @@ fn result(item: BulkItem) -> v1::SuppressionResult {
     }
 }
 
-fn outcome(outcome: Outcome) -> (v1::WriteOutcome, Option<Diagnostic>) {
+fn outcome_to_proto(outcome: Outcome) -> (v1::WriteOutcome, Option<Diagnostic>) {
     let kind = match outcome {
         Outcome::Acknowledged => v1::WriteOutcome::Acknowledged,
-        Outcome::Refused(_) => v1::WriteOutcome::Refused,
-        Outcome::NotDone(_) => v1::WriteOutcome::NotDone,
+        Outcome::Rejected(_) => v1::WriteOutcome::Refused,
+        Outcome::NotApplied(_) => v1::WriteOutcome::NotDone,
         Outcome::Unknown => v1::WriteOutcome::Unknown,
     };
     (kind, outcome.diagnostic())

@@ -1,4 +1,4 @@
-//! Bulk writes of opt-outs and exemptions, with their REST responses.
+//! REST handlers for bulk writes of opt-outs and exemptions.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use dnc_api::Call;
 use dnc_api::rest::{Body, KeyHeader, Problem, Tenant, TenantHeader, WriteId};
-use dnc_core::failure::Invalid;
+use dnc_core::failure::InvalidField;
 use dnc_diagnostic::Diagnostic;
 use dnc_proto::v1::{
     BulkAddSuppressionsRequest, BulkGrantExemptionsRequest, BulkRemoveSuppressionsRequest, BulkRevokeExemptionsRequest,
@@ -18,15 +18,15 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::OptOutsApi;
-use crate::suppress::{BulkAnswer, BulkItem, Error, Outcome};
+use crate::suppress::{BulkItemResult, BulkWriteResult, Error, Outcome};
 
-/// Malformed items that a problem names; its detail says how many there are.
-const FAULTS_SHOWN: usize = 1_000;
+/// The maximum number of malformed items listed in an error response. Its `detail` has the total.
+const MAX_ITEM_ERRORS: usize = 1_000;
 
 /// The result of a bulk write.
 #[derive(Serialize, ToSchema)]
 #[schema(as = BulkOutcome)]
-pub struct BulkShown {
+pub struct BulkOutcome {
     /// The request ID. It is safe to retry with this ID.
     request_id: String,
     acknowledged: u64,
@@ -34,7 +34,7 @@ pub struct BulkShown {
     not_done: u64,
     unknown: u64,
     /// One result per item, in request order.
-    results: Vec<ItemShown>,
+    results: Vec<ItemOutcome>,
     /// Warnings about the scopes of added entries.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     notes: Vec<String>,
@@ -46,7 +46,7 @@ pub struct BulkShown {
 /// The result for one item.
 #[derive(Serialize, ToSchema)]
 #[schema(as = ItemOutcome)]
-struct ItemShown {
+struct ItemOutcome {
     /// The item's zero-based position in the request.
     position: usize,
     /// `acknowledged`, `refused`, `not_done` or `unknown`.
@@ -75,15 +75,15 @@ struct ItemShown {
     diagnostic: Option<Diagnostic>,
 }
 
-/// What a bulk was about.
+/// The kind of bulk request, which determines the fields of its response.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Of {
+enum BulkKind {
     Additions,
     Removals,
     Exemptions,
 }
 
-/// The routes.
+/// Returns the routes for bulk writes.
 pub fn routes() -> OpenApiRouter<Arc<OptOutsApi>> {
     OpenApiRouter::new().routes(routes!(add)).routes(routes!(remove)).routes(routes!(grant)).routes(routes!(revoke))
 }
@@ -97,8 +97,8 @@ pub fn routes() -> OpenApiRouter<Arc<OptOutsApi>> {
     params(TenantHeader, KeyHeader),
     request_body = BulkAddSuppressionsRequest,
     responses(
-        (status = 200, description = "All items are acknowledged.", body = BulkShown),
-        (status = 207, description = "Not all items are acknowledged. See each item's result.", body = BulkShown),
+        (status = 200, description = "All items are acknowledged.", body = BulkOutcome),
+        (status = 207, description = "Not all items are acknowledged. See each item's result.", body = BulkOutcome),
     )
 )]
 pub async fn add(
@@ -107,9 +107,9 @@ pub async fn add(
     Tenant(tenant): Tenant,
     id: WriteId,
     Body(mut body): Body<BulkAddSuppressionsRequest>,
-) -> Result<(StatusCode, Json<BulkShown>), Problem> {
+) -> Result<(StatusCode, Json<BulkOutcome>), Problem> {
     body.request_id = id.named(&body.request_id).map_err(Problem::in_body)?;
-    shown(api.suppressions.add_bulk(tenant, call.attributed(body)), Of::Additions).await
+    respond(api.suppressions.add_bulk(tenant, call.attributed(body)), BulkKind::Additions).await
 }
 
 /// Removes opt-outs in bulk.
@@ -121,8 +121,8 @@ pub async fn add(
     params(TenantHeader, KeyHeader),
     request_body = BulkRemoveSuppressionsRequest,
     responses(
-        (status = 200, description = "All items are acknowledged.", body = BulkShown),
-        (status = 207, description = "Not all items are acknowledged. See each item's result.", body = BulkShown),
+        (status = 200, description = "All items are acknowledged.", body = BulkOutcome),
+        (status = 207, description = "Not all items are acknowledged. See each item's result.", body = BulkOutcome),
     )
 )]
 pub async fn remove(
@@ -131,9 +131,9 @@ pub async fn remove(
     Tenant(tenant): Tenant,
     id: WriteId,
     Body(mut body): Body<BulkRemoveSuppressionsRequest>,
-) -> Result<(StatusCode, Json<BulkShown>), Problem> {
+) -> Result<(StatusCode, Json<BulkOutcome>), Problem> {
     body.request_id = id.named(&body.request_id).map_err(Problem::in_body)?;
-    shown(api.suppressions.remove_bulk(tenant, call.attributed(body)), Of::Removals).await
+    respond(api.suppressions.remove_bulk(tenant, call.attributed(body)), BulkKind::Removals).await
 }
 
 /// Grants exemptions in bulk, such as from a recurring file.
@@ -148,8 +148,8 @@ pub async fn remove(
     params(TenantHeader, KeyHeader),
     request_body = BulkGrantExemptionsRequest,
     responses(
-        (status = 200, description = "All items are acknowledged.", body = BulkShown),
-        (status = 207, description = "Not all items are acknowledged. See each item's result.", body = BulkShown),
+        (status = 200, description = "All items are acknowledged.", body = BulkOutcome),
+        (status = 207, description = "Not all items are acknowledged. See each item's result.", body = BulkOutcome),
     )
 )]
 pub async fn grant(
@@ -158,9 +158,9 @@ pub async fn grant(
     Tenant(tenant): Tenant,
     id: WriteId,
     Body(mut body): Body<BulkGrantExemptionsRequest>,
-) -> Result<(StatusCode, Json<BulkShown>), Problem> {
+) -> Result<(StatusCode, Json<BulkOutcome>), Problem> {
     body.request_id = id.named(&body.request_id).map_err(Problem::in_body)?;
-    shown(api.exemptions.grant_bulk(tenant, call.attributed(body)), Of::Exemptions).await
+    respond(api.exemptions.grant_bulk(tenant, call.attributed(body)), BulkKind::Exemptions).await
 }
 
 /// Revokes exemptions in bulk.
@@ -172,8 +172,8 @@ pub async fn grant(
     params(TenantHeader, KeyHeader),
     request_body = BulkRevokeExemptionsRequest,
     responses(
-        (status = 200, description = "None of the exemptions is active anymore.", body = BulkShown),
-        (status = 207, description = "Not all items are acknowledged. See each item's result.", body = BulkShown),
+        (status = 200, description = "None of the exemptions is active anymore.", body = BulkOutcome),
+        (status = 207, description = "Not all items are acknowledged. See each item's result.", body = BulkOutcome),
     )
 )]
 pub async fn revoke(
@@ -182,64 +182,65 @@ pub async fn revoke(
     Tenant(tenant): Tenant,
     id: WriteId,
     Body(mut body): Body<BulkRevokeExemptionsRequest>,
-) -> Result<(StatusCode, Json<BulkShown>), Problem> {
+) -> Result<(StatusCode, Json<BulkOutcome>), Problem> {
     body.request_id = id.named(&body.request_id).map_err(Problem::in_body)?;
-    shown(api.exemptions.revoke_bulk(tenant, call.attributed(body)), Of::Exemptions).await
+    respond(api.exemptions.revoke_bulk(tenant, call.attributed(body)), BulkKind::Exemptions).await
 }
 
-/// What became of a bulk, or why it was not done, with its malformed items.
-async fn shown(
-    done: impl Future<Output = Result<BulkAnswer, Error>>,
-    of: Of,
-) -> Result<(StatusCode, Json<BulkShown>), Problem> {
-    let pointer = |position: usize, why: &Invalid| match of {
-        Of::Removals => format!("#/phone_numbers/{position}"),
-        Of::Additions | Of::Exemptions => format!("#/items/{position}/{}", why.field),
+/// Awaits a bulk write and builds its HTTP response. An error response lists any malformed items.
+async fn respond(
+    write: impl Future<Output = Result<BulkWriteResult, Error>>,
+    kind: BulkKind,
+) -> Result<(StatusCode, Json<BulkOutcome>), Problem> {
+    let pointer = |position: usize, error: &InvalidField| match kind {
+        BulkKind::Removals => format!("#/phone_numbers/{position}"),
+        BulkKind::Additions | BulkKind::Exemptions => format!("#/items/{position}/{}", error.field),
     };
-    done.await.map(|done| answer(&done, of)).map_err(|why| match &why {
-        Error::Malformed(faults) => {
-            let shown = faults.iter().take(FAULTS_SHOWN);
-            Problem::of(&why).with_faults(shown.map(|fault| (pointer(fault.position, &fault.why), &fault.why)))
+    write.await.map(|write| build_response(&write, kind)).map_err(|error| match &error {
+        Error::Malformed(item_errors) => {
+            let listed = item_errors.iter().take(MAX_ITEM_ERRORS);
+            Problem::from_failure(&error)
+                .with_field_errors(listed.map(|item| (pointer(item.position, &item.error), &item.error)))
         }
-        _ => Problem::in_body(why),
+        _ => Problem::in_body(error),
     })
 }
 
-/// What became of a bulk, and of each of its items.
-fn answer(done: &BulkAnswer, of: Of) -> (StatusCode, Json<BulkShown>) {
-    let mut shown = BulkShown {
-        request_id: done.request.to_string(),
+/// Builds the per-item results and totals. The status is 207 unless every item was acknowledged.
+fn build_response(result: &BulkWriteResult, kind: BulkKind) -> (StatusCode, Json<BulkOutcome>) {
+    let mut body = BulkOutcome {
+        request_id: result.request_id.to_string(),
         acknowledged: 0,
         refused: 0,
         not_done: 0,
         unknown: 0,
-        results: Vec::with_capacity(done.items.len()),
-        notes: dnc_diagnostic::messages(&done.notes),
-        diagnostics: done.notes.iter().cloned().collect(),
+        results: Vec::with_capacity(result.items.len()),
+        notes: dnc_diagnostic::messages(&result.notes),
+        diagnostics: result.notes.iter().cloned().collect(),
     };
-    for (position, item) in done.items.iter().enumerate() {
+    for (position, item) in result.items.iter().enumerate() {
         let (outcome, count) = match &item.outcome {
-            Outcome::Acknowledged => ("acknowledged", &mut shown.acknowledged),
-            Outcome::Refused(_) => ("refused", &mut shown.refused),
-            Outcome::NotDone(_) => ("not_done", &mut shown.not_done),
-            Outcome::Unknown => ("unknown", &mut shown.unknown),
+            Outcome::Acknowledged => ("acknowledged", &mut body.acknowledged),
+            Outcome::Rejected(_) => ("refused", &mut body.refused),
+            Outcome::NotApplied(_) => ("not_done", &mut body.not_done),
+            Outcome::Unknown => ("unknown", &mut body.unknown),
         };
         *count += 1;
-        shown.results.push(item_shown(position, item, outcome, of));
+        body.results.push(item_outcome(position, item, outcome, kind));
     }
-    let all = shown.results.len() as u64 == shown.acknowledged;
-    (if all { StatusCode::OK } else { StatusCode::MULTI_STATUS }, Json(shown))
+    let all_acknowledged = body.results.len() as u64 == body.acknowledged;
+    (if all_acknowledged { StatusCode::OK } else { StatusCode::MULTI_STATUS }, Json(body))
 }
 
-fn item_shown(position: usize, item: &BulkItem, outcome: &'static str, of: Of) -> ItemShown {
+fn item_outcome(position: usize, item: &BulkItemResult, outcome: &'static str, kind: BulkKind) -> ItemOutcome {
     let diagnostic = item.outcome.diagnostic();
-    ItemShown {
+    ItemOutcome {
         position,
         outcome,
-        suppression_id: item.id.filter(|_| of != Of::Exemptions).map(|id| id.to_string()),
-        exemption_id: item.id.filter(|_| of == Of::Exemptions).map(|id| id.to_string()),
+        suppression_id: item.id.filter(|_| kind != BulkKind::Exemptions).map(|id| id.to_string()),
+        exemption_id: item.id.filter(|_| kind == BulkKind::Exemptions).map(|id| id.to_string()),
         phone_number: item.number.map(|number| number.to_string()),
-        removed: (of == Of::Removals && item.outcome == Outcome::Acknowledged).then_some(item.removed),
+        removed: (kind == BulkKind::Removals && item.outcome == Outcome::Acknowledged).then_some(item.removed),
         kept: item.kept,
         exemptions_ended: item.exemptions_ended,
         error: diagnostic.as_ref().map(ToString::to_string),

@@ -7,8 +7,8 @@ use axum::body::Body as HttpBody;
 use axum::extract::State;
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
-use dnc_api::rest::{NameText, Params, Problem, Tenant, TenantHeader, essence};
-use dnc_core::failure::Invalid;
+use dnc_api::rest::{NameText, Params, Problem, Tenant, TenantHeader, media_type};
+use dnc_core::failure::InvalidField;
 use dnc_proto::v1::ImportSuppressionsResponse;
 use futures::StreamExt;
 use serde::Deserialize;
@@ -17,7 +17,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::OptOutsApi;
-use crate::suppress::{Error, Format, MAX_PIECE};
+use crate::suppress::{Error, Format, MAX_CHUNK_BYTES};
 
 /// Parameters of an export.
 #[derive(Deserialize, IntoParams)]
@@ -49,20 +49,20 @@ pub struct ImportParams {
     registry: String,
 }
 
-/// The routes of what takes long.
+/// Returns the routes for long-running requests.
 pub fn long_routes() -> OpenApiRouter<Arc<OptOutsApi>> {
     OpenApiRouter::new().routes(routes!(export)).routes(routes!(import))
 }
 
-/// Reads the `format` parameter.
-fn named_format(name: &str) -> Result<Format, Invalid> {
+/// Parses the `format` parameter, which defaults to CSV.
+fn parse_format(name: &str) -> Result<Format, InvalidField> {
     if name.is_empty() { Ok(Format::Csv) } else { name.parse() }
 }
 
 /// The format of an import. Some client generators can send a file only as `application/octet-stream`.
-fn body_format(media_type: &str, named: Format) -> Option<Format> {
+fn body_format(media_type: &str, requested: Format) -> Option<Format> {
     if media_type.eq_ignore_ascii_case("application/octet-stream") {
-        return Some(named);
+        return Some(requested);
     }
     let formats = [Format::Csv, Format::JsonLines];
     formats.into_iter().find(|format| media_type.eq_ignore_ascii_case(format.media_type()))
@@ -90,11 +90,11 @@ pub async fn export(
     Tenant(tenant): Tenant,
     Params(params): Params<ExportParams>,
 ) -> Result<Response, Problem> {
-    let format = named_format(&params.format).map_err(|why| Problem::field("format", &why))?;
+    let format = parse_format(&params.format).map_err(|error| Problem::field("format", &error))?;
     let export = api.suppressions.export(tenant, format, &params.registry).await;
-    let pieces = export.map_err(Problem::in_parameters)?.into_stream();
+    let chunks = export.map_err(Problem::in_parameters)?.into_stream();
     let media_type = format!("{}; charset=utf-8", format.media_type());
-    Ok(([(header::CONTENT_TYPE, media_type)], HttpBody::from_stream(pieces)).into_response())
+    Ok(([(header::CONTENT_TYPE, media_type)], HttpBody::from_stream(chunks)).into_response())
 }
 
 /// Imports an opt-out export. Entries keep their IDs and timestamps, so the import is idempotent.
@@ -123,25 +123,25 @@ pub async fn import(
     headers: HeaderMap,
     body: HttpBody,
 ) -> Result<Json<ImportSuppressionsResponse>, Problem> {
-    let named = named_format(&params.format).map_err(|why| Problem::field("format", &why))?;
-    let format = body_format(essence(&headers), named)
+    let requested = parse_format(&params.format).map_err(|error| Problem::field("format", &error))?;
+    let format = body_format(media_type(&headers), requested)
         .ok_or_else(|| Problem::wrong_media_type("text/csv, application/x-ndjson or application/octet-stream"))?;
-    let pieces = body.into_data_stream().map(|piece| match piece {
-        // What one read of a connection brings is far smaller.
-        Ok(piece) if piece.len() <= 16 * MAX_PIECE => Ok(piece),
-        Ok(_) => Err(Error::Invalid(Invalid::new("body", "a chunk is too large"))),
-        Err(_) => Err(Error::Stopped { why: "the request body ended unexpectedly".into(), done: 0 }),
+    let chunks = body.into_data_stream().map(|chunk| match chunk {
+        // A single read from a connection is far smaller than this limit.
+        Ok(chunk) if chunk.len() <= 16 * MAX_CHUNK_BYTES => Ok(chunk),
+        Ok(_) => Err(Error::Invalid(InvalidField::new("body", "a chunk is too large"))),
+        Err(_) => Err(Error::ImportStopped { reason: "the request body ended unexpectedly".into(), imported: 0 }),
     });
-    let done = api.suppressions.import(tenant, format, &params.registry, pieces).await;
-    Ok(Json(done.map_err(Problem::in_parameters)?))
+    let result = api.suppressions.import(tenant, format, &params.registry, chunks).await;
+    Ok(Json(result.map_err(Problem::in_parameters)?))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{body_format, named_format};
+    use super::{body_format, parse_format};
 
     #[test]
-    fn a_binary_import_is_csv_unless_its_format_is_named() {
+    fn octet_stream_import_defaults_to_csv() {
         for (media_type, name, expected) in [
             ("application/octet-stream", "", Some("text/csv")),
             ("application/octet-stream", "jsonl", Some("application/x-ndjson")),
@@ -150,7 +150,10 @@ mod tests {
             ("application/json", "csv", None),
         ] {
             assert_eq!(
-                named_format(name).ok().and_then(|named| body_format(media_type, named)).map(super::Format::media_type),
+                parse_format(name)
+                    .ok()
+                    .and_then(|requested| body_format(media_type, requested))
+                    .map(super::Format::media_type),
                 expected,
                 "{media_type} {name}"
             );

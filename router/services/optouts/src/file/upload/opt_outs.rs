@@ -3,25 +3,28 @@
 use std::sync::Arc;
 
 use anyhow::anyhow;
-use dnc_core::failure::{Invalid, MAX_ID_BYTES};
+use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::ids::{RequestId, TenantId};
-use dnc_core::suppression::MAX_TEXT;
+use dnc_core::suppression::MAX_TEXT_BYTES;
 use dnc_diagnostic::reason;
 use dnc_files::Purpose;
 use dnc_proto::v1::{UploadRemovalsHeader, UploadResult, UploadSuppressionsHeader};
 use tokio::sync::mpsc;
 
-use super::{BATCH, Content, MAX_REJECT_BYTES, Report, UploadedFile, bad_file, blocking, mappings, settled};
+use super::{
+    Content, MAX_BATCH_ROWS, MAX_REJECT_BYTES, UploadReport, UploadedFile, column_mappings, file_error, read_blocking,
+    send_with_retries,
+};
 use crate::file::opt_outs::{self, Line};
-use crate::file::{Fields, RejectTable};
-use crate::suppress::{Addition, Bulk, BulkAnswer, BulkRemoval, Error, Outcome, Suppressions, request_id};
+use crate::file::{FieldMapper, RejectTable};
+use crate::suppress::{Addition, Bulk, BulkRemoval, BulkWriteResult, Error, Outcome, Suppressions, request_id_or_new};
 
-/// The most bytes of cells in a batch.
-const BATCH_BYTES: usize = 4 << 20;
+/// The maximum total size of the cells in a batch.
+const MAX_BATCH_BYTES: usize = 4 << 20;
 
-/// What additions and removals have in common.
-struct Settings {
-    request: RequestId,
+/// The options shared by uploads of additions and removals.
+struct UploadOptions {
+    request_id: RequestId,
     csv_column: String,
     partial: bool,
     dry_run: bool,
@@ -38,18 +41,20 @@ impl Suppressions {
         let UploadSuppressionsHeader { csv_column, partial, dry_run, registry, reason, added_by, .. } = header;
         let UploadSuppressionsHeader { source, origin, scope, .. } = header;
         if !dry_run {
-            Invalid::require("reason", &reason, MAX_TEXT)?;
-            Invalid::require("added_by", &added_by, MAX_ID_BYTES)?;
+            InvalidField::require("reason", &reason, MAX_TEXT_BYTES)?;
+            InvalidField::require("added_by", &added_by, MAX_ID_BYTES)?;
         }
-        let usual = Addition { registry, reason, added_by, source, origin, scope, ..Addition::default() };
-        self.validate(tenant, &usual).await?;
-        let fields = Fields::new(usual, mappings(&header.column)?, dnc_clock::now_ms()).map_err(bad_file)?;
-        let settings = Settings { request: request_id(&header.request_id)?, csv_column, partial, dry_run };
-        let send = |fields: Option<&Fields>, lines: &[Line], request_id| {
-            let items = fields.iter().flat_map(|fields| lines.iter().map(|line| fields.item(line))).collect();
+        let defaults = Addition { registry, reason, added_by, source, origin, scope, ..Addition::default() };
+        self.validate_defaults(tenant, &defaults).await?;
+        let fields =
+            FieldMapper::new(defaults, column_mappings(&header.column)?, dnc_clock::now_ms()).map_err(file_error)?;
+        let options =
+            UploadOptions { request_id: request_id_or_new(&header.request_id)?, csv_column, partial, dry_run };
+        let send = |fields: Option<&FieldMapper>, lines: &[Line], request_id| {
+            let items = fields.iter().flat_map(|fields| lines.iter().map(|line| fields.to_request(line))).collect();
             self.add_bulk(tenant, Bulk { items, partial: true, request_id })
         };
-        apply(file, settings, Some(fields), send).await
+        apply(file, options, Some(fields), send).await
     }
 
     /// Removes the opt-outs of the numbers of a file.
@@ -61,78 +66,80 @@ impl Suppressions {
     ) -> Result<UploadResult, Error> {
         let UploadRemovalsHeader { csv_column, partial, dry_run, registry, reason, removed_by, scope, .. } = header;
         if !dry_run {
-            Invalid::require("reason", &reason, MAX_TEXT)?;
+            InvalidField::require("reason", &reason, MAX_TEXT_BYTES)?;
         }
         self.validate_removal(tenant, &registry, &scope).await?;
-        file.reading.purpose = Purpose::OptOutRemoval;
-        let usual = BulkRemoval { registry, reason, removed_by, scope, partial: true, ..BulkRemoval::default() };
-        let settings = Settings { request: request_id(&header.request_id)?, csv_column, partial, dry_run };
-        let send = |_: Option<&Fields>, lines: &[Line], request_id| {
+        file.read_options.purpose = Purpose::OptOutRemoval;
+        let defaults = BulkRemoval { registry, reason, removed_by, scope, partial: true, ..BulkRemoval::default() };
+        let options =
+            UploadOptions { request_id: request_id_or_new(&header.request_id)?, csv_column, partial, dry_run };
+        let send = |_: Option<&FieldMapper>, lines: &[Line], request_id| {
             let phone_numbers = lines.iter().map(Line::phone_number).collect();
-            self.remove_bulk(tenant, BulkRemoval { phone_numbers, request_id, ..usual.clone() })
+            self.remove_bulk(tenant, BulkRemoval { phone_numbers, request_id, ..defaults.clone() })
         };
-        apply(file, settings, None, send).await
+        apply(file, options, None, send).await
     }
 }
 
-async fn apply<F: Future<Output = Result<BulkAnswer, Error>>>(
+async fn apply<F: Future<Output = Result<BulkWriteResult, Error>>>(
     mut file: UploadedFile<impl Content>,
-    settings: Settings,
-    mut fields: Option<Fields>,
-    send: impl Fn(Option<&Fields>, &[Line], String) -> F,
+    options: UploadOptions,
+    mut fields: Option<FieldMapper>,
+    send: impl Fn(Option<&FieldMapper>, &[Line], String) -> F,
 ) -> Result<UploadResult, Error> {
-    file.reading.csv_column = Some(settings.csv_column).filter(|columns| !columns.is_empty());
-    let (survey, rejects, fields, file) = blocking(move || {
+    file.read_options.csv_column = Some(options.csv_column).filter(|columns| !columns.is_empty());
+    let (scan, rejects, fields, file) = read_blocking(move || {
         let mut rejects = RejectTable::new(MAX_REJECT_BYTES);
-        let mut reject = |line: &Line, why: &str| {
-            line.reject(&mut rejects, why);
+        let mut reject = |line: &Line, error: &str| {
+            line.reject(&mut rejects, error);
             Ok(())
         };
-        let survey = opt_outs::survey(&file.name, &mut file.content, &file.reading, fields.as_mut(), &mut reject)?;
+        let scan = opt_outs::scan(&file.name, &mut file.content, &file.read_options, fields.as_mut(), &mut reject)?;
         file.content.rewind()?;
-        Ok((survey, rejects, Arc::new(fields), file))
+        Ok((scan, rejects, Arc::new(fields), file))
     })
     .await?;
-    if let Some(fault) = survey.fault().filter(|_| !settings.partial && !settings.dry_run) {
-        return Err(Error::File(fault));
+    if let Some(error) = scan.error().filter(|_| !options.partial && !options.dry_run) {
+        return Err(Error::File(error));
     }
-    let mut report = Report::new(
-        survey.columns,
-        [dnc_files::reading_notes(survey.read_as), survey.warnings].concat(),
-        survey.first_invalid,
+    let mut report = UploadReport::new(
+        scan.columns,
+        [dnc_files::reading_notes(scan.read_as), scan.warnings].concat(),
+        scan.first_invalid,
         rejects,
     );
-    report.result.valid = survey.numbers - survey.invalid;
-    if settings.dry_run {
+    report.result.valid = scan.numbers - scan.invalid;
+    if options.dry_run {
         return Ok(report.finish());
     }
-    report.result.request_id = settings.request.to_string();
+    report.result.request_id = options.request_id.to_string();
     let (sender, mut batches) = mpsc::channel(1);
-    let reader = Arc::clone(&fields);
-    let reading = blocking(move || read_batches(file, Option::as_ref(&reader), &sender));
+    let reader_fields = Arc::clone(&fields);
+    let reading = read_blocking(move || read_batches(file, Option::as_ref(&reader_fields), &sender));
     let writing = async move {
-        // The last bits of a UUID are random in every version.
-        let mut ids = (0_u128..).map(|batch| RequestId(settings.request.0 ^ batch));
+        // Derive each batch's ID by changing the low bits, which are random in every UUID version.
+        let mut ids = (0_u128..).map(|batch| RequestId(options.request_id.0 ^ batch));
         while let Some((lines, id)) = batches.recv().await.zip(ids.next()) {
-            let answer =
-                settled(report.result.applied, || send(Option::as_ref(&fields), &lines, id.to_string())).await?;
-            count(&mut report, &lines, answer);
+            let result =
+                send_with_retries(report.result.applied, || send(Option::as_ref(&fields), &lines, id.to_string()))
+                    .await?;
+            record_batch(&mut report, &lines, result);
         }
         Ok(report.finish())
     };
     Ok(tokio::try_join!(writing, reading)?.0)
 }
 
-/// Sends the valid lines in batches, which are the same for the same file.
+/// Sends the valid lines in batches. The same file always produces the same batches.
 fn read_batches(
     file: UploadedFile<impl Content>,
-    fields: Option<&Fields>,
+    fields: Option<&FieldMapper>,
     batches: &mpsc::Sender<Vec<Line>>,
 ) -> anyhow::Result<()> {
     let send = |batch: Vec<Line>| batches.blocking_send(batch).map_err(|_| anyhow!("the upload was canceled"));
     let (mut batch, mut bytes) = (Vec::new(), 0);
-    opt_outs::read(&file.name, file.content, &file.reading, &mut |line| {
-        if line.number.is_err() || fields.is_some_and(|fields| fields.fault(&line).is_some()) {
+    opt_outs::read(&file.name, file.content, &file.read_options, &mut |line| {
+        if line.number.is_err() || fields.is_some_and(|fields| fields.validation_error(&line).is_some()) {
             return Ok(());
         }
         bytes += line
@@ -141,7 +148,7 @@ fn read_batches(
             .map(|(name, text)| size_of::<(String, String)>() + name.len() + text.len())
             .sum::<usize>();
         batch.push(line);
-        if batch.len() < BATCH && bytes < BATCH_BYTES {
+        if batch.len() < MAX_BATCH_ROWS && bytes < MAX_BATCH_BYTES {
             return Ok(());
         }
         bytes = 0;
@@ -150,16 +157,16 @@ fn read_batches(
     if batch.is_empty() { Ok(()) } else { send(batch) }
 }
 
-fn count(report: &mut Report, lines: &[Line], answer: BulkAnswer) {
-    for note in answer.notes {
+fn record_batch(report: &mut UploadReport, lines: &[Line], result: BulkWriteResult) {
+    for note in result.notes {
         if !report.result.diagnostics.contains(&note) {
             report.result.diagnostics.push(note);
         }
     }
-    for (line, item) in lines.iter().zip(answer.items) {
+    for (line, item) in lines.iter().zip(result.items) {
         report.result.removed += item.removed;
-        let why = match item.outcome {
-            Outcome::Refused(why) => why,
+        let error = match item.outcome {
+            Outcome::Rejected(error) => error,
             _ if item.kept > 0 => reason!("newer_opt_out_kept")
                 .message("the number has an opt-out that is newer than this request, and it was kept"),
             _ => {
@@ -168,7 +175,7 @@ fn count(report: &mut Report, lines: &[Line], answer: BulkAnswer) {
             }
         };
         report.result.rejected += 1;
-        report.name(line.line, &why);
-        line.reject(&mut report.rejects, &why.message);
+        report.add_line_error(line.line, &error);
+        line.reject(&mut report.rejects, &error.message);
     }
 }

@@ -1,0 +1,172 @@
+//! The `dnc audit` subcommands that manage the log: `status`, `policy`, `erase`, `index` and `close`.
+
+use anyhow::{Context, Result};
+use dnc_core::audit::RecordingMode;
+use dnc_proto::v1::{AuditPolicy, AuditStatus, EraseAuditRequest, SetAuditPolicyRequest};
+use jiff::civil::Date;
+
+use crate::args::{ClientArgs, Output};
+use crate::output::{self, thousands};
+use crate::{connect, sanitize, user_error};
+
+#[derive(clap::Args)]
+pub struct AuditPolicyArgs {
+    /// How checks are recorded. With `strict`, a check returns UNKNOWN unless its record is replicated.
+    #[arg(long, value_name = "MODE", value_parser = ["off", "best_effort", "strict"])]
+    recording: Option<String>,
+    /// Retention period for check records, in days.
+    #[arg(long, value_name = "DAYS", value_parser = clap::value_parser!(u32).range(1..))]
+    keep_checks: Option<u32>,
+    /// Retention period for change records, in days.
+    #[arg(long, value_name = "DAYS", value_parser = clap::value_parser!(u32).range(1..))]
+    keep_changes: Option<u32>,
+    /// Retention period for call records, in days.
+    #[arg(long, value_name = "DAYS", value_parser = clap::value_parser!(u32).range(1..))]
+    keep_calls: Option<u32>,
+    /// Allow a shorter retention period than the current one. Older records are destroyed within an hour.
+    #[arg(long)]
+    shorten: bool,
+    /// Place a legal hold, with this reason. No record expires or can be erased during the hold.
+    #[arg(long, value_name = "REASON", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    #[arg(visible_alias = "legal-hold")]
+    hold: Option<String>,
+    /// Lift the legal hold.
+    #[arg(long, conflicts_with = "hold")]
+    lift_hold: bool,
+    #[command(flatten)]
+    client_args: ClientArgs,
+}
+
+#[derive(clap::Args)]
+pub struct AuditEraseArgs {
+    /// Phone number.
+    number: String,
+    /// Count the records without erasing them.
+    #[arg(long)]
+    dry_run: bool,
+    /// Only records on or after this date (UTC).
+    #[arg(long, value_name = "DATE", value_parser = crate::args::parse_date)]
+    first_day: Option<Date>,
+    /// Only records on or before this date (UTC).
+    #[arg(long, value_name = "DATE", value_parser = crate::args::parse_date)]
+    last_day: Option<Date>,
+    #[command(flatten)]
+    client_args: ClientArgs,
+}
+
+pub async fn status(client_args: &ClientArgs) -> Result<()> {
+    print_status(
+        client_args,
+        &connect(client_args)?
+            .audit_status()
+            .await
+            .map_err(user_error)
+            .context("failed to get the audit log status")?,
+    )
+}
+
+pub async fn close(client_args: &ClientArgs) -> Result<()> {
+    print_status(
+        client_args,
+        &connect(client_args)?.close_audit().await.map_err(user_error).context("failed to close the audit log")?,
+    )
+}
+
+pub async fn index(client_args: &ClientArgs) -> Result<()> {
+    let indexed =
+        connect(client_args)?.index_audit().await.map_err(user_error).context("failed to index the archive")?;
+    if client_args.output != Output::Text {
+        return output::json(&indexed);
+    }
+    output::line(format_args!(
+        "the index is up to date; added {} records in {} blocks",
+        thousands(indexed.records),
+        thousands(indexed.blocks)
+    ))
+}
+
+fn print_status(client_args: &ClientArgs, status: &AuditStatus) -> Result<()> {
+    if client_args.output != Output::Text {
+        return output::json(status);
+    }
+    let log = if status.open { "open" } else { "not open: set audit.place and audit.key_file on a router" };
+    let mut lines = vec![("log", log.to_owned())];
+    if status.open {
+        lines.extend([
+            ("public key", status.public_key.clone()),
+            ("entries", thousands(status.entries)),
+            ("fully archived at", sanitize(&status.archived_at)),
+            ("archive", if status.has_archive { "on this router" } else { "on other routers" }.into()),
+        ]);
+    }
+    lines.extend((!status.problem.is_empty()).then(|| ("problem", status.problem.clone())));
+    lines.push(("tenant", status.tenant.clone()));
+    output::fields(lines.into_iter().chain(policy_fields(&status.policy.clone().unwrap_or_default())))
+}
+
+fn policy_fields(policy: &AuditPolicy) -> [(&'static str, String); 3] {
+    let AuditPolicy { recording, keep_checks_days: checks, keep_changes_days: changes, keep_calls_days: calls, hold } =
+        policy;
+    let retention = format!("checks {checks} days, changes {changes} days, calls {calls} days");
+    [("recording", recording.clone()), ("retention", retention), ("legal hold", sanitize(hold))]
+}
+
+// === impl AuditPolicyArgs ===
+
+impl AuditPolicyArgs {
+    pub async fn run(self) -> Result<()> {
+        let client = connect(&self.client_args)?;
+        let before = if self.hold.is_some() { client.audit_status().await.ok() } else { None };
+        let request = SetAuditPolicyRequest {
+            recording: self.recording.unwrap_or_default(),
+            keep_checks_days: self.keep_checks.unwrap_or(0),
+            keep_changes_days: self.keep_changes.unwrap_or(0),
+            keep_calls_days: self.keep_calls.unwrap_or(0),
+            shorten: self.shorten,
+            hold: self.hold.or(self.lift_hold.then(String::new)),
+        };
+        let updated =
+            client.set_audit_policy(request).await.map_err(user_error).context("failed to change the audit policy")?;
+        if let Some(before) =
+            before.and_then(|it| it.policy).filter(|it| !it.hold.is_empty() && it.hold != updated.hold)
+        {
+            output::note(format_args!(
+                "this replaced the hold \"{}\". A tenant has one hold, so name every open matter in it",
+                sanitize(&before.hold)
+            ));
+        }
+        if !updated.hold.is_empty() && updated.recording == RecordingMode::Off.as_str() {
+            output::warning("checks are not recorded during this hold; turn recording on with --recording");
+        }
+        match self.client_args.output {
+            Output::Json | Output::Jsonl => output::json(&updated),
+            Output::Text => output::fields(policy_fields(&updated)),
+        }
+    }
+}
+
+// === impl AuditEraseArgs ===
+
+impl AuditEraseArgs {
+    pub async fn run(self) -> Result<()> {
+        let [first_day, last_day] =
+            [self.first_day, self.last_day].map(|day| day.map(|day| day.to_string()).unwrap_or_default());
+        let request = EraseAuditRequest { phone_number: self.number, dry_run: self.dry_run, first_day, last_day };
+        let response = connect(&self.client_args)?
+            .erase_audit(request)
+            .await
+            .map_err(user_error)
+            .context("failed to erase the records")?;
+        if self.client_args.output != Output::Text {
+            return output::json(&response);
+        }
+        let action = if response.dry_run { "would be erased" } else { "erased" };
+        output::line(format_args!(
+            "{} records in {} blocks {action}",
+            thousands(response.records),
+            thousands(response.blocks)
+        ))?;
+        output::note("earlier proofs, exports and copies of the archive's keys still give access to these records");
+        Ok(())
+    }
+}

@@ -1,0 +1,146 @@
+//! Collects rows into batches, checks a few batches concurrently, and writes the rows in their original order.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::path::Path;
+use std::sync::Arc;
+
+use dnc_files::{LeadPhone, LeadRow, LeadSink, LeadTable, LineError, SinkError, text_of};
+use tempfile::NamedTempFile;
+use tokio::runtime::Handle;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::checker::{CheckError, Checker, Outcomes, RetryingChecker};
+use crate::decision::{Finding, Outcome, Verdict};
+use crate::format::cells;
+use crate::receipt::Tally;
+use crate::sorter::{CheckedRow, Sorter};
+use crate::{Error, Scrub};
+
+/// A batch is submitted when it reaches any of these limits. Its last row may exceed them, but a row always has fewer
+/// numbers than a request allows.
+const BATCH_NUMBERS: usize = 5_000;
+const BATCH_ROWS: usize = 10_000;
+const BATCH_BYTES: usize = 1 << 20;
+const BATCHES_IN_FLIGHT: usize = 4;
+
+/// Receives the rows of a lead file, and checks them in batches.
+pub struct RowBatcher<'a> {
+    sorter: Sorter<'a>,
+    checker: Arc<RetryingChecker>,
+    cancel: &'a CancellationToken,
+    delimiter: Option<u8>,
+    batch: Batch,
+    in_flight: VecDeque<(Batch, AbortOnDropHandle<Result<Outcomes, CheckError>>)>,
+}
+
+#[derive(Default)]
+struct Batch {
+    text: Vec<u8>,
+    phones: Vec<LeadPhone>,
+    rows: Vec<BatchRow>,
+}
+
+struct BatchRow {
+    line: u64,
+    text: Range<usize>,
+    phones: Range<usize>,
+    error: Option<LineError>,
+}
+
+impl<'a> RowBatcher<'a> {
+    pub fn new(
+        scrub: &'a Scrub,
+        directory: &'a Path,
+        checker: Arc<dyn Checker>,
+        cancel: &'a CancellationToken,
+    ) -> Self {
+        Self {
+            sorter: Sorter::new(scrub, directory),
+            checker: Arc::new(RetryingChecker::new(checker)),
+            cancel,
+            delimiter: None,
+            batch: Batch::default(),
+            in_flight: VecDeque::new(),
+        }
+    }
+
+    /// Writes the remaining rows, and returns the files with their final names.
+    pub fn finish(mut self) -> Result<(Vec<(String, NamedTempFile)>, Tally), Error> {
+        self.submit(0)?;
+        self.sorter.finish()
+    }
+
+    /// Starts checking the current batch, and writes the oldest batches until at most `in_flight` are left.
+    fn submit(&mut self, in_flight: usize) -> Result<(), Error> {
+        let (batch, checker) = (std::mem::take(&mut self.batch), Arc::clone(&self.checker));
+        let numbers = batch.phones.iter().filter_map(|phone| Some(phone.number.ok()?.to_u64())).collect();
+        let task = tokio::spawn(async move { checker.check(numbers).await });
+        self.in_flight.push_back((batch, AbortOnDropHandle::new(task)));
+        while self.in_flight.len() > in_flight
+            && let Some((batch, task)) = self.in_flight.pop_front()
+        {
+            let outcomes = Handle::current().block_on(self.cancel.run_until_cancelled(task));
+            let outcomes = outcomes.and_then(Result::ok).ok_or(Error::Canceled)??;
+            self.write(&batch, &outcomes)?;
+        }
+        Ok(())
+    }
+
+    fn write(&mut self, batch: &Batch, outcomes: &Outcomes) -> Result<(), Error> {
+        let invalid = |error: LineError| Outcome::without_check(Verdict::Invalid, error.to_string());
+        let invalid_cells = Vec::from_iter(batch.phones.iter().filter_map(|phone| phone.number.err().map(invalid)));
+        let (mut invalid_cells, mut index) = (invalid_cells.iter(), outcomes.index.iter());
+        let mut hours_index = outcomes.hours_index.iter();
+        let finding = |phone: &LeadPhone| {
+            let outcome = match phone.number {
+                Ok(_) => index.next().map(|index| &outcomes.distinct[*index]),
+                Err(_) => invalid_cells.next(),
+            };
+            let hours = phone.number.ok().and_then(|_| outcomes.hours.get((*hours_index.next()?)?));
+            Finding {
+                column: phone.column,
+                number: phone.number.ok(),
+                outcome: outcome.expect("every phone cell has an outcome"),
+                hours,
+            }
+        };
+        let findings: Vec<Finding<'_>> = batch.phones.iter().map(finding).collect();
+        self.sorter.tally.add_batch(outcomes);
+        for row in &batch.rows {
+            let (text, findings) = (&batch.text[row.text.clone()], &findings[row.phones.clone()]);
+            self.sorter.row(&CheckedRow { line: row.line, text, error: row.error, findings })?;
+        }
+        Ok(())
+    }
+}
+
+impl LeadSink for RowBatcher<'_> {
+    fn table(&mut self, table: LeadTable) -> Result<(), SinkError> {
+        self.submit(0)?;
+        self.delimiter = table.delimiter;
+        Ok(self.sorter.table(&table)?)
+    }
+
+    fn row(&mut self, row: LeadRow<'_>) -> Result<(), SinkError> {
+        let Batch { text, phones, rows } = &mut self.batch;
+        let (text_start, phones_start) = (text.len(), phones.len());
+        text.extend_from_slice(row.text);
+        let error = row.bad.or((row.phones.len() > BATCH_NUMBERS).then_some(LineError::TooManyDigits));
+        if error.is_none() {
+            phones.extend(row.phones.iter().filter(|phone| is_dialable(&row, phone, self.delimiter)));
+        }
+        rows.push(BatchRow { line: row.line, text: text_start..text.len(), phones: phones_start..phones.len(), error });
+        if phones.len() >= BATCH_NUMBERS || rows.len() >= BATCH_ROWS || text.len() >= BATCH_BYTES {
+            self.submit(BATCHES_IN_FLIGHT - 1)?;
+        }
+        Ok(())
+    }
+}
+
+/// Whether a phone cell has anything that a dialer could dial. `N/A` or `none` counts as an empty cell.
+pub fn is_dialable(row: &LeadRow<'_>, phone: &LeadPhone, delimiter: Option<u8>) -> bool {
+    let has_digit = |cell: &&[u8]| text_of(cell).chars().any(char::is_numeric);
+    phone.number.is_ok() || cells(row.text, delimiter).get(phone.column).is_none_or(has_digit)
+}

@@ -1,0 +1,223 @@
+//! Builds the response to a check, one shard at a time. No I/O.
+//!
+//! A *plain* result comes from a leader under its lease and has only list hits. It is sent as a flag instead of a
+//! per-shard message.
+
+use dnc_core::bits::Bits;
+use dnc_core::codec;
+use dnc_core::ids::{NodeId, RegistryId, ShardId};
+use dnc_proto::ShardCheck;
+use dnc_proto::internal as wire;
+
+use crate::shard::LookupResult;
+
+/// Maximum bytes of hits per response, safely below the message size limit. A number typically takes tens of bytes, so
+/// only one with thousands of suppressions comes close. A shard whose hits do not fit gets an error instead of a
+/// result.
+const MAX_HIT_BYTES: usize = 12 << 20;
+
+/// A replica's status before its lookup and the lookup's result, or the reason why there is none.
+pub type ShardResult = Result<(wire::Standing, LookupResult), wire::NoAnswer>;
+
+/// Accumulates per-shard results into a response.
+pub struct ResponseBuilder {
+    /// Whether the router accepts lease reads, and therefore plain results.
+    accepts_leases: bool,
+    /// The router's catalog revision.
+    revision: u64,
+    /// How many numbers the request contains.
+    number_count: usize,
+    plain: Vec<bool>,
+    results: Vec<wire::ShardAnswer>,
+    listed: Vec<(RegistryId, Bits)>,
+    /// Total size of the hits so far.
+    hit_bytes: usize,
+}
+
+// === impl ResponseBuilder ===
+
+impl ResponseBuilder {
+    /// Starts an empty response to `request`.
+    pub fn new(request: &wire::NodeCheckRequest) -> ResponseBuilder {
+        ResponseBuilder {
+            accepts_leases: request.leases,
+            revision: request.revision,
+            number_count: request.count(),
+            plain: Vec::with_capacity(request.shards.len()),
+            results: Vec::new(),
+            listed: Vec::new(),
+            hit_bytes: 0,
+        }
+    }
+
+    /// Adds the result for the next shard of the request.
+    pub fn push(&mut self, query: &ShardCheck, result: ShardResult) {
+        let is_plain = result.as_ref().is_ok_and(|(status, hits)| self.is_plain(query, status, hits));
+        self.plain.push(is_plain);
+        let shard = ShardId(query.shard);
+        match result {
+            Ok((status, hits)) => {
+                self.merge_list_hits(query, &hits);
+                if !is_plain {
+                    let result = self.enforce_size_limit(encode_result(shard, status, hits));
+                    self.results.push(result);
+                }
+            }
+            Err(reason) => self.results.push(encode_failure(shard, reason)),
+        }
+    }
+
+    /// Builds the response. `view` is the revision of the node's newest view of the active lists.
+    pub fn build(self, node: NodeId, view: u64) -> wire::NodeCheckResponse {
+        let listed = self.listed.into_iter();
+        wire::NodeCheckResponse {
+            plain: Bits::from_fn(self.plain.len(), |index| self.plain[index]).into_bytes(),
+            answers: self.results,
+            listed: listed.map(|(id, bits)| wire::Listed { registry: id.0, numbers: bits.into_bytes() }).collect(),
+            view,
+            node,
+        }
+    }
+
+    /// Whether the list hits are all that the router needs from this shard.
+    fn is_plain(&self, query: &ShardCheck, status: &wire::Standing, hits: &LookupResult) -> bool {
+        self.accepts_leases
+            && status.leased
+            && status.generation == query.generation
+            && status.barrier <= self.revision
+            && hits.lists.is_some()
+            && hits.suppressions.is_empty()
+            && hits.exemptions.is_empty()
+    }
+
+    /// Merges a shard's list hits into the per-registry bitmaps for the whole request.
+    fn merge_list_hits(&mut self, query: &ShardCheck, hits: &LookupResult) {
+        for listed in hits.lists.iter().flatten() {
+            let index = self.listed.iter().position(|(registry, _)| *registry == listed.registry);
+            let index = index.unwrap_or_else(|| {
+                self.listed.push((listed.registry, Bits::zeros(self.number_count)));
+                self.listed.len() - 1
+            });
+            self.listed[index].1.or_at(query.numbers.start, &listed.numbers);
+        }
+    }
+
+    fn enforce_size_limit(&mut self, result: wire::ShardAnswer) -> wire::ShardAnswer {
+        let live = result.live_hits.iter().map(|hit| hit.finding.len());
+        let bytes: usize = live.chain(result.exempt_hits.iter().map(|hit| hit.exemption.len())).sum();
+        if self.hit_bytes + bytes > MAX_HIT_BYTES {
+            return encode_failure(ShardId(result.shard), wire::NoAnswer::TooMuch);
+        }
+        self.hit_bytes += bytes;
+        result
+    }
+}
+
+/// Encodes a replica's lookup result, with its status before the lookup.
+fn encode_result(id: ShardId, status: wire::Standing, hits: LookupResult) -> wire::ShardAnswer {
+    let to_u32 = |to_u32: usize| u32::try_from(to_u32).expect("the request size is bounded");
+    let live = hits.suppressions.into_iter();
+    let exemptions = hits.exemptions.into_iter();
+    wire::ShardAnswer {
+        shard: id.0,
+        no_answer: wire::NoAnswer::Unspecified.into(),
+        standing: Some(status),
+        has_view: hits.lists.is_some(),
+        live_hits: live
+            .map(|hit| wire::LiveHit { at: to_u32(hit.index), finding: codec::encode(&hit.finding) })
+            .collect(),
+        exempt_hits: exemptions
+            .map(|hit| wire::ExemptHit { at: to_u32(hit.index), exemption: codec::encode(&hit.exemption) })
+            .collect(),
+    }
+}
+
+/// Encodes the reason why a shard has no result.
+fn encode_failure(id: ShardId, reason: wire::NoAnswer) -> wire::ShardAnswer {
+    wire::ShardAnswer { shard: id.0, no_answer: reason.into(), ..Default::default() }
+}
+
+#[cfg(test)]
+mod tests {
+    use dnc_core::ids::{RequestId, TenantId};
+    use dnc_core::suppression::{Origin, Suppression};
+    use dnc_core::verdict::OptOutFinding;
+
+    use super::*;
+    use crate::shard::{ListHits, LiveHit};
+
+    /// A request for 2 numbers in each of 2 shards of generation 1, from a router at revision 5.
+    fn request(accepts_leases: bool) -> wire::NodeCheckRequest {
+        let mut request =
+            wire::NodeCheckRequest { leases: accepts_leases, revision: 5, ..wire::NodeCheckRequest::default() };
+        request.push_shard(3, 1, [1, 2].into_iter());
+        request.push_shard(4, 1, [3, 4].into_iter());
+        request
+    }
+
+    /// A result from a leader under its lease, in which a list contains the second number.
+    fn plain_result() -> (wire::Standing, LookupResult) {
+        let status = wire::Standing { leased: true, generation: 1, barrier: 5, ..wire::Standing::default() };
+        let listed = ListHits { registry: RegistryId(1), numbers: Bits::from_fn(2, |index| index == 1) };
+        (status, LookupResult { lists: Some(vec![listed]), ..LookupResult::default() })
+    }
+
+    fn response(accepts_leases: bool, results: [ShardResult; 2]) -> wire::NodeCheckResponse {
+        let request = request(accepts_leases);
+        let mut builder = ResponseBuilder::new(&request);
+        request
+            .shard_checks()
+            .expect("a valid request")
+            .zip(results)
+            .for_each(|(query, result)| builder.push(&query, result));
+        builder.build(9, 6)
+    }
+
+    #[test]
+    fn plain_results_send_only_list_hits() {
+        let actual = response(true, [Ok(plain_result()), Ok(plain_result())]);
+        let listed = vec![wire::Listed { registry: 1, numbers: vec![0b1010] }];
+        let (plain, results) = (vec![0b11], vec![]);
+        assert_eq!(actual, wire::NodeCheckResponse { plain, answers: results, listed, view: 6, node: 9 });
+    }
+
+    #[test]
+    fn non_plain_results_are_sent_in_full() {
+        let with = |change: fn(&mut wire::Standing, &mut LookupResult)| {
+            let (mut status, mut hits) = plain_result();
+            change(&mut status, &mut hits);
+            Ok((status, hits))
+        };
+        let add_suppression = |_: &mut wire::Standing, hits: &mut LookupResult| {
+            let suppression = Suppression::new(RequestId(1), TenantId(1), Origin::Consumer, 0);
+            hits.suppressions.push(LiveHit { index: 0, finding: OptOutFinding::new(RegistryId(2), &suppression) });
+        };
+        let cases = [
+            with(add_suppression),
+            with(|status, _| status.leased = false),
+            with(|status, _| status.barrier = 6),
+            with(|status, _| status.generation = 2),
+            with(|_, hits| hits.lists = None),
+            Err(wire::NoAnswer::Starting),
+        ];
+        for case in cases {
+            let actual = response(true, [case, Ok(plain_result())]);
+            assert_eq!((actual.plain, actual.answers.len()), (vec![0b10], 1));
+        }
+        assert_eq!(response(false, [Ok(plain_result()), Ok(plain_result())]).answers.len(), 2);
+    }
+
+    #[test]
+    fn hits_over_size_limit_fail_their_shard() {
+        let large_result = || {
+            let (status, mut hits) = plain_result();
+            let mut suppression = Suppression::new(RequestId(1), TenantId(1), Origin::Consumer, 0);
+            suppression.scope = dnc_core::suppression::Scope::Campaign("c".repeat(MAX_HIT_BYTES / 2));
+            hits.suppressions.push(LiveHit { index: 0, finding: OptOutFinding::new(RegistryId(2), &suppression) });
+            Ok((status, hits))
+        };
+        let actual = response(true, [large_result(), large_result()]);
+        let reasons: Vec<_> = actual.answers.iter().map(wire::ShardAnswer::no_answer).collect();
+        assert_eq!(reasons, [wire::NoAnswer::Unspecified, wire::NoAnswer::TooMuch]);
+    }
+}

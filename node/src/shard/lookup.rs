@@ -1,0 +1,239 @@
+//! The hot path: looks up numbers in a replica's lists, suppressions (opt-outs) and exemptions.
+//!
+//! The caller reads the replica's log position first. The lookup then reads the overlay (unapplied log entries), and
+//! then the live index (applied entries). This order finds every entry up to that position, because an entry is in the
+//! index before it leaves the overlay.
+
+use std::collections::HashSet;
+use std::sync::atomic::Ordering;
+
+use dnc_core::bits::Bits;
+use dnc_core::command::SealSummary;
+use dnc_core::exemption::Exemption;
+use dnc_core::ids::{RegistryId, RequestId, TenantId, VersionId};
+use dnc_core::number::PhoneNumber;
+use dnc_core::verdict::OptOutFinding;
+use dnc_core::view::View;
+use dnc_planted::Bug;
+use smallvec::SmallVec;
+
+use super::live_index::{Effect, LiveIndex};
+use super::overlay::PendingEffect;
+use super::quotients::Probe;
+use super::versions::{ViewVersions, WantedVersions};
+use super::{Shard, ShardError};
+
+/// How many numbers are prefetched at a time while their shard is validated. A CPU can have about 10 cache line loads
+/// in flight, and stalls on more.
+const PREFETCH_BATCH: usize = 8;
+
+/// A replica's data about the requested numbers.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct LookupResult {
+    /// The hits of each list that has any. `None` if a list version in the view is not in memory on this replica.
+    pub lists: Option<Vec<ListHits>>,
+    /// Suppressions that are active, or will be once the log is applied.
+    pub suppressions: Vec<LiveHit>,
+    /// Active exemptions that have not expired and that no unapplied log entry revokes.
+    pub exemptions: Vec<ExemptHit>,
+}
+
+/// A lookup that has not read the lists yet.
+pub struct PendingLookup<'a> {
+    numbers: &'a [PhoneNumber],
+    result: LookupResult,
+    /// The view's list versions, if all of them are in memory.
+    versions: Option<ViewVersions>,
+    /// For each version, the precomputed hash table locations of the numbers.
+    probes: SmallVec<[Vec<Probe>; 2]>,
+}
+
+/// The requested numbers that one imported list contains.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListHits {
+    /// The list's registry.
+    pub registry: RegistryId,
+    /// One bit per requested number.
+    pub numbers: Bits,
+}
+
+/// A suppression of a number.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LiveHit {
+    /// Index of the number in the request.
+    pub index: usize,
+    /// The fields of the suppression that affect the verdict.
+    pub finding: OptOutFinding,
+}
+
+/// An exemption of a number.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ExemptHit {
+    /// Index of the number in the request.
+    pub index: usize,
+    /// The fields that affect the verdict, without free text or the grant time.
+    pub exemption: Exemption,
+}
+
+/// The effects of unapplied log entries, keyed by the number's index in the request.
+#[derive(Default)]
+struct TailEffects {
+    suppressions: HashSet<(usize, RegistryId, TenantId, RequestId)>,
+    /// The tenants whose exemptions for the number an opt-out or revocation will end.
+    revoked: HashSet<(usize, TenantId)>,
+}
+
+// === impl Shard ===
+
+impl Shard {
+    /// Looks up `numbers`, using the list versions in `view`. `now_ms` comes from this node's clock, and can expire
+    /// exemptions but never suppressions. Read the replica's log position before calling this.
+    pub fn lookup(
+        &self,
+        numbers: &[PhoneNumber],
+        view: Option<&View>,
+        now_ms: u64,
+    ) -> Result<LookupResult, ShardError> {
+        self.start_lookup(numbers, view, now_ms).map(PendingLookup::finish)
+    }
+
+    /// The first half of [`Shard::lookup`], for callers that query many shards. It prefetches the list data, which is
+    /// cached by the time of [`PendingLookup::finish`] if the caller does other work in between.
+    pub fn start_lookup<'a>(
+        &self,
+        numbers: &'a [PhoneNumber],
+        view: Option<&View>,
+        now_ms: u64,
+    ) -> Result<PendingLookup<'a>, ShardError> {
+        let versions = view.and_then(|view| self.versions.for_view(view));
+        let lists = || versions.iter().flat_map(|all| all.iter()).map(|(_, version)| version);
+        let mut probes: SmallVec<[_; 2]> = lists().map(|list| list.probe_buffer(numbers.len())).collect();
+        let mut previous_block = None;
+        let state = self.loaded.load();
+        let filter = state.as_ref().map(|loaded| loaded.active_filter.current()).filter(|filter| !filter.is_empty());
+        for chunk in numbers.chunks(PREFETCH_BATCH) {
+            lists().zip(&mut probes).for_each(|(list, probes)| list.prefetch(chunk, probes));
+            if let Some(filter) = &filter {
+                chunk.iter().for_each(|number| filter.prefetch(*number));
+            }
+            // In sorted input, a number usually has the same block, and therefore the same shard, as the previous one.
+            let is_ours = |number: &PhoneNumber| {
+                previous_block.replace(number.block()) == Some(number.block()) || self.owns(*number)
+            };
+            if !chunk.iter().all(is_ours) {
+                return Err(ShardError::WrongShard);
+            }
+        }
+        let mut result = LookupResult::default();
+        let tail = match dnc_planted::is(Bug::IgnoreLogTail) {
+            true => TailEffects::default(),
+            false => self.read_tail(numbers, &mut result.suppressions)?,
+        };
+        // Read the state after the overlay, which drops entries once the state has them.
+        let loaded = self.loaded.load();
+        let loaded = loaded.as_ref().ok_or(ShardError::Starting)?;
+        let (mut hits, mut false_hits) = (0, 0);
+        let filter = loaded.active_filter.current();
+        if !filter.is_empty() {
+            for (index, number) in numbers.iter().enumerate() {
+                if filter.may_contain(*number) {
+                    let has_entries = read_active(&loaded.index.read(), index, *number, &tail, now_ms, &mut result);
+                    hits += 1;
+                    false_hits += u64::from(!has_entries);
+                }
+            }
+        }
+        self.filter_counters.misses.fetch_add(numbers.len() as u64 - hits, Ordering::Relaxed);
+        if hits > 0 {
+            self.filter_counters.hits.fetch_add(hits, Ordering::Relaxed);
+            self.filter_counters.false_hits.fetch_add(false_hits, Ordering::Relaxed);
+        }
+        Ok(PendingLookup { numbers, result, versions, probes })
+    }
+
+    /// The highest catalog revision announced by a barrier command in the log, whether applied or not.
+    pub fn barrier(&self) -> u64 {
+        self.barrier.load(Ordering::Acquire)
+    }
+
+    /// The checksum and size of a list version in this shard, if it is complete and in memory.
+    pub fn resident_seal(&self, registry: RegistryId, version: VersionId) -> Option<SealSummary> {
+        self.versions.resident((registry, version)).map(|version| version.seal())
+    }
+
+    /// Sets which complete list versions must be in memory.
+    pub fn set_wanted_versions(&self, wanted: WantedVersions) -> Result<(), ShardError> {
+        let loaded = self.loaded.load_full();
+        self.versions.set_wanted(loaded.as_ref().map(|loaded| &loaded.state), wanted)
+    }
+
+    fn read_tail(&self, numbers: &[PhoneNumber], hits: &mut Vec<LiveHit>) -> Result<TailEffects, ShardError> {
+        if let Some(log_index) = self.overlay.first_unreadable() {
+            return Err(ShardError::Unreadable(log_index));
+        }
+        let mut tail = TailEffects::default();
+        self.overlay.find(numbers, |index, pending| match pending {
+            PendingEffect::Suppressed(finding) => {
+                if finding.origin.revokes_exemptions() {
+                    tail.revoked.insert((index, finding.tenant));
+                }
+                // The same request may be in the log more than once.
+                if tail.suppressions.insert((index, finding.registry, finding.tenant, finding.id)) {
+                    hits.push(LiveHit { index, finding: finding.clone() });
+                }
+            }
+            PendingEffect::Revoked(tenant) => {
+                tail.revoked.insert((index, *tenant));
+            }
+        });
+        Ok(tail)
+    }
+}
+
+// === impl PendingLookup ===
+
+impl PendingLookup<'_> {
+    /// Looks up the numbers in the lists and returns the full result.
+    pub fn finish(self) -> LookupResult {
+        let lists = self.versions.map(|versions| {
+            let listed = versions.iter().zip(&self.probes).map(|((registry, version), probes)| ListHits {
+                registry: *registry,
+                numbers: version.lookup_probed(self.numbers, probes),
+            });
+            listed.filter(|listed| listed.numbers.any()).collect()
+        });
+        LookupResult { lists, ..self.result }
+    }
+}
+
+/// Adds a number's active entries to `result`, except those that `tail` already reported or revoked. Returns whether
+/// the index has any entry for the number.
+fn read_active(
+    live_index: &LiveIndex,
+    index: usize,
+    number: PhoneNumber,
+    tail: &TailEffects,
+    now_ms: u64,
+    result: &mut LookupResult,
+) -> bool {
+    let entries = live_index.get(number);
+    for (entry_key, effect) in &entries {
+        let id = entry_key.id();
+        match **effect {
+            Effect::Suppression { registry, tenant, ref scope, origin } => {
+                if !tail.suppressions.contains(&(index, registry, tenant, id)) {
+                    let finding = OptOutFinding { registry, id, tenant, scope: scope.clone(), origin };
+                    result.suppressions.push(LiveHit { index, finding });
+                }
+            }
+            Effect::Exemption { tenant, basis, since, expires_ms, ref details } => {
+                let details = details.to_vec();
+                let exemption = Exemption { id, tenant, basis, since, expires_ms, granted_ms: 0, details };
+                if !tail.revoked.contains(&(index, tenant)) && !exemption.has_expired(now_ms) {
+                    result.exemptions.push(ExemptHit { index, exemption });
+                }
+            }
+        }
+    }
+    !entries.is_empty()
+}

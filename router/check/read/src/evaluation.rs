@@ -1,0 +1,71 @@
+//! An evaluation (a verdict with its reasons and evidence) and its serialized forms. Many numbers share one evaluation,
+//! so each form is built once, on first use.
+
+use std::sync::{Arc, OnceLock};
+
+use dnc_core::verdict::{Cause, Evaluation, Verdict};
+use dnc_proto::v1;
+use prost::Message;
+
+use crate::policy::PolicyKind;
+use crate::response;
+
+/// An evaluation that one or more numbers share, with its cached encodings.
+#[derive(Debug)]
+pub struct SharedEvaluation {
+    evaluation: Evaluation,
+    proto: OnceLock<v1::PackedAnswer>,
+    encoded: OnceLock<Vec<u8>>,
+    json: OnceLock<String>,
+    /// The UNKNOWN copies of this evaluation, indexed by the [`PolicyKind`] that forbids the call.
+    blocked: [OnceLock<Arc<SharedEvaluation>>; 2],
+}
+
+// === impl SharedEvaluation ===
+
+impl SharedEvaluation {
+    /// The underlying evaluation.
+    pub fn evaluation(&self) -> &Evaluation {
+        &self.evaluation
+    }
+
+    /// The verdict. Only a CLEAR number may be called.
+    pub fn verdict(&self) -> Verdict {
+        self.evaluation.verdict
+    }
+
+    /// The evaluation as a protobuf message.
+    pub fn as_proto(&self) -> &v1::PackedAnswer {
+        self.proto.get_or_init(|| response::evaluation_to_proto(&self.evaluation))
+    }
+
+    /// The encoded `CheckResponse` fields that depend only on the evaluation.
+    pub fn encoded(&self) -> &[u8] {
+        self.encoded.get_or_init(|| response::shared_fields(self).encode_to_vec())
+    }
+
+    /// Returns a copy whose verdict is UNKNOWN because `policy` forbids the call. It keeps the evidence.
+    pub(crate) fn blocked_by(&self, policy: PolicyKind) -> &Arc<SharedEvaluation> {
+        self.blocked[policy as usize].get_or_init(|| {
+            let cause = match policy {
+                PolicyKind::Hours => Cause::OutsideHours,
+                PolicyKind::Consent => Cause::NoConsent,
+            };
+            Arc::new(
+                Evaluation { verdict: Verdict::Unknown(cause), valid_until_ms: None, ..self.evaluation.clone() }.into(),
+            )
+        })
+    }
+
+    /// The fields of [`Self::encoded`] as a JSON fragment.
+    pub(crate) fn json(&self) -> &str {
+        self.json.get_or_init(|| response::JsonWriter::shared_fragment(self))
+    }
+}
+
+impl From<Evaluation> for SharedEvaluation {
+    fn from(evaluation: Evaluation) -> SharedEvaluation {
+        let (proto, encoded, json, blocked) = Default::default();
+        SharedEvaluation { evaluation, proto, encoded, json, blocked }
+    }
+}

@@ -1,0 +1,235 @@
+//! Commits catalog changes. A change is acknowledged once the meta group has committed it, this router has seen it, and
+//! it is in effect everywhere.
+//!
+//! A change that can list a number must not be acknowledged while any router could still evaluate checks against the
+//! previous catalog. So this router proposes the change, waits for it to reach its own catalog, and writes a barrier
+//! with its revision to every shard's log. From then on, every majority of every shard reports that revision (see
+//! `docs/adr/0007`). If the barrier does not reach all shards, the error reports the change as committed but not
+//! confirmed, and retrying the request confirms it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use dnc_core::catalog::{Catalog, CatalogRejection, Change, Decision};
+use dnc_core::failure::{Failure, FailureKind};
+use dnc_diagnostic::{Diagnose, Reason, reason};
+use dnc_meta_client::{CatalogSnapshot, ProposeError};
+use dnc_planted::Bug;
+use tokio::time::Instant;
+
+use crate::cluster::SharedCluster;
+
+/// The time limit for all proposals of one request. It is shorter than the REST timeout.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(12);
+/// The time limit for one proposal to the meta group.
+const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long to wait for a committed change to reach this router's catalog.
+const CATALOG_WAIT_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long to wait for a change that another router may have just made.
+const RECENT_CHANGE_TIMEOUT: Duration = Duration::from_millis(300);
+/// The limit on retries of a change that conflicts with a concurrent update.
+pub const MAX_CONFLICT_RETRIES: u32 = 3;
+
+/// Why a change is not acknowledged.
+#[derive(Debug, thiserror::Error)]
+pub enum ChangeError {
+    /// The change failed the catalog's validation.
+    #[error("{0}")]
+    Rejected(CatalogRejection),
+    /// The meta group does not accept this kind of proposal, or not from this router.
+    #[error("the meta group rejected the change, and nothing was changed: {0}")]
+    NotAccepted(String),
+    /// The proposal timed out, and may or may not be committed.
+    #[error("the meta group did not confirm in time; it is safe to retry the request")]
+    Unconfirmed,
+    /// The change is committed, but may not be in effect everywhere.
+    #[error(
+        "decided at revision {revision}, but not confirmed everywhere: {cause}; a partitioned router could still \
+         evaluate checks without this change; it is safe to retry the request"
+    )]
+    NotPropagated {
+        /// The catalog revision that includes the change.
+        revision: u64,
+        /// The error message of the step that failed.
+        cause: String,
+    },
+    /// The meta group's response does not match the change.
+    #[error("the meta group returned an unexpected response")]
+    Unexpected,
+}
+
+// === impl Failure for ChangeError ===
+
+impl Failure for ChangeError {
+    fn kind(&self) -> FailureKind {
+        match self {
+            ChangeError::Rejected(rejection) => rejection_kind(rejection),
+            ChangeError::Unconfirmed | ChangeError::NotPropagated { .. } => FailureKind::Unavailable,
+            ChangeError::NotAccepted(_) => FailureKind::Precondition,
+            ChangeError::Unexpected => FailureKind::Internal,
+        }
+    }
+}
+
+/// Maps a rejection to the error kind that the client sees.
+fn rejection_kind(rejection: &CatalogRejection) -> FailureKind {
+    match rejection {
+        CatalogRejection::NotBootstrapped => FailureKind::Unavailable,
+        CatalogRejection::UnknownKey | CatalogRejection::UnknownWebhook => FailureKind::NotFound,
+        CatalogRejection::NameTaken
+        | CatalogRejection::TenantNameTaken
+        | CatalogRejection::RuleIdTaken
+        | CatalogRejection::WebhookNameTaken => FailureKind::Exists,
+        CatalogRejection::BadName(_) | CatalogRejection::BadRule => FailureKind::Invalid,
+        CatalogRejection::UnknownRegistry
+        | CatalogRejection::UnknownVersion
+        | CatalogRejection::UnknownTenant
+        | CatalogRejection::UnknownRule
+        | CatalogRejection::UnknownNode(_)
+        | CatalogRejection::UnknownVoter(_)
+        | CatalogRejection::UnknownPlan => FailureKind::NotFound,
+        CatalogRejection::ConcurrentChange | CatalogRejection::Superseded => FailureKind::Aborted,
+        // This includes catalog limits. A full catalog stays full, so a retry would not help.
+        _ => FailureKind::Precondition,
+    }
+}
+
+/// The deadline for a request that starts now.
+pub fn deadline() -> Instant {
+    Instant::now() + REQUEST_TIMEOUT
+}
+
+/// Proposes a change, and waits until this router's catalog has it. It may not be in effect everywhere yet.
+pub async fn propose(
+    cluster: &SharedCluster,
+    change: &Change,
+    deadline: Instant,
+) -> Result<(Decision, Arc<CatalogSnapshot>), ChangeError> {
+    let proposed = cluster.propose(change, remaining(deadline).min(PROPOSE_TIMEOUT)).await;
+    await_revision(cluster, proposed, deadline).await
+}
+
+/// Takes the result of a proposal, and waits until this router's catalog has the change.
+pub async fn await_revision(
+    cluster: &SharedCluster,
+    proposed: Result<Decision, ProposeError>,
+    deadline: Instant,
+) -> Result<(Decision, Arc<CatalogSnapshot>), ChangeError> {
+    let decision = proposed.map_err(|error| match error {
+        ProposeError::Rejected(error) => ChangeError::NotAccepted(error),
+        ProposeError::TimedOut { .. } => ChangeError::Unconfirmed,
+    })?;
+    let revision = match &decision {
+        Decision::Done { revision }
+        | Decision::Registry { revision, .. }
+        | Decision::Tenant { revision, .. }
+        | Decision::Node { revision, .. }
+        | Decision::Version { revision, .. } => *revision,
+        Decision::Refused(error) => return Err(ChangeError::Rejected(error.clone())),
+    };
+    let result =
+        cluster.wait_for(remaining(deadline).min(CATALOG_WAIT_TIMEOUT), |catalog| catalog.revision >= revision).await;
+    let snapshot = result.map_err(|error| ChangeError::NotPropagated { revision, cause: error.to_string() })?;
+    Ok((decision, snapshot))
+}
+
+/// Ensures that no later check uses a catalog older than `snapshot`.
+pub async fn confirm(
+    cluster: &SharedCluster,
+    snapshot: &CatalogSnapshot,
+    deadline: Instant,
+) -> Result<(), ChangeError> {
+    let revision = snapshot.catalog.revision;
+    if dnc_planted::is(Bug::RuleBeforeBarrier) {
+        return Ok(());
+    }
+    cluster
+        .barrier(revision, deadline)
+        .await
+        .map_err(|error| ChangeError::NotPropagated { revision, cause: error.to_string() })
+}
+
+/// Commits a change and puts it into effect everywhere.
+pub async fn propose_and_confirm(
+    cluster: &SharedCluster,
+    change: &Change,
+    deadline: Instant,
+) -> Result<(Decision, Arc<CatalogSnapshot>), ChangeError> {
+    let (decision, snapshot) = propose(cluster, change, deadline).await?;
+    confirm(cluster, &snapshot, deadline).await?;
+    Ok((decision, snapshot))
+}
+
+/// Waits briefly for the catalog to satisfy `predicate`, because another router may have just changed it. Returns the
+/// current catalog in either case.
+pub async fn wait_briefly(
+    cluster: &SharedCluster,
+    predicate: impl Fn(&Catalog) -> bool + Send + Sync,
+) -> Arc<CatalogSnapshot> {
+    match cluster.wait_for(RECENT_CHANGE_TIMEOUT, predicate).await {
+        Ok(snapshot) => snapshot,
+        Err(_) => cluster.snapshot(),
+    }
+}
+
+fn remaining(deadline: Instant) -> Duration {
+    deadline.saturating_duration_since(Instant::now())
+}
+
+impl Diagnose for ChangeError {
+    fn reason(&self) -> Reason {
+        match self {
+            Self::Rejected(rejection) => rejection.reason(),
+            Self::NotAccepted(..) => reason!("meta_unavailable"),
+            Self::Unconfirmed => reason!("outcome_unknown"),
+            Self::NotPropagated { revision, .. } => reason!("committed_not_confirmed", revision),
+            Self::Unexpected => reason!("internal"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use dnc_core::catalog::NewRegistry;
+    use dnc_core::registry::RegistryKind;
+
+    use super::*;
+    use crate::testing::FakeCluster;
+
+    fn change() -> Change {
+        Change::CreateRegistry(NewRegistry::named("tx", RegistryKind::State))
+    }
+
+    #[tokio::test]
+    async fn change_is_visible_and_confirmed_before_it_is_acknowledged() {
+        let fake = FakeCluster::bootstrapped();
+        let (_, snapshot) =
+            propose_and_confirm(&fake.shared(), &change(), deadline()).await.expect("the change should commit");
+        assert!(snapshot.catalog.registry_named("tx").is_some());
+        assert_eq!(fake.barriers(), [snapshot.catalog.revision]);
+    }
+
+    #[tokio::test]
+    async fn failed_barrier_leaves_change_committed_but_unconfirmed() {
+        let fake = FakeCluster::bootstrapped();
+        fake.lose_barriers();
+        let error =
+            propose_and_confirm(&fake.shared(), &change(), deadline()).await.expect_err("the barrier should fail");
+        assert!(
+            matches!(error, ChangeError::NotPropagated { .. }) && error.kind() == FailureKind::Unavailable,
+            "{error}"
+        );
+        assert!(fake.snapshot().catalog.registry_named("tx").is_some());
+    }
+
+    #[tokio::test]
+    async fn rejection_maps_to_its_error_kind() {
+        let fake = FakeCluster::bootstrapped();
+        fake.change(change());
+        let other = Change::CreateRegistry(NewRegistry::named("tx", RegistryKind::Partner));
+        let error =
+            propose_and_confirm(&fake.shared(), &other, deadline()).await.expect_err("the name is already in use");
+        assert_eq!(error.kind(), FailureKind::Exists);
+        assert!(fake.barriers().is_empty());
+    }
+}

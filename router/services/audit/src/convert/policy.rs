@@ -1,0 +1,72 @@
+//! The calling hours and consent details in the audit records of checks and calls.
+
+use dnc_core::policy::Compliance;
+use dnc_core::tenant::TenantOptions;
+use dnc_proof::facts::Outcome;
+use dnc_read::policy::PolicyResults;
+
+use super::{comma_list, json};
+
+/// The value is `met` or `broken`, or for a call also `doubtful`.
+pub const HOURS: &str = "hours";
+pub const HOURS_MODE: &str = "hours_mode";
+pub const HOURS_RULE: &str = "hours_rule";
+pub const HOURS_UNTIL: &str = "hours_until";
+pub const NEXT_ALLOWED: &str = "hours_next_allowed";
+pub const JURISDICTIONS: &str = "places";
+pub const TIME_ZONES: &str = "time_zones";
+/// The value is `met` or `broken`, or for a call also `doubtful`.
+pub const CONSENT: &str = "consent";
+pub const CONSENT_MODE: &str = "consent_mode";
+pub const CONSENT_RULE: &str = "consent_rule";
+pub const CONSENT_REQUIRED: &str = "consent_required";
+pub const CONSENT_RECORDED: &str = "consent_recorded";
+pub const LINE_TYPE: &str = "line_type";
+pub const CALL_KIND: &str = "call_kind";
+/// Set if the call was reported with an address, and with a channel, purpose or technology, respectively.
+pub const ADDRESS_STATED: &str = "address_stated";
+pub const KIND_STATED: &str = "call_kind_stated";
+pub const RULES_VERSION: &str = "rules_version";
+
+/// Joins a call's channel, purpose and technology, omitting empty ones.
+pub fn call_kind(names: [&str; 3]) -> String {
+    comma_list(names.into_iter().filter(|name| !name.is_empty()))
+}
+
+/// Adds the policy results of a check.
+pub fn with_results(mut outcome: Outcome, results: &PolicyResults) -> Outcome {
+    let compliance = |allowed| if allowed { Compliance::Met } else { Compliance::Broken }.as_str();
+    if let Some(hours) = results.hours.as_ref().map(|hours| hours.message()) {
+        outcome = outcome
+            .with(HOURS, compliance(hours.allowed))
+            .with(HOURS_MODE, &hours.mode)
+            .with(HOURS_RULE, &hours.rule)
+            .with(HOURS_UNTIL, &hours.until)
+            .with(NEXT_ALLOWED, &hours.next_allowed)
+            .with(JURISDICTIONS, comma_list(&hours.places))
+            .with(TIME_ZONES, comma_list(&hours.time_zones))
+            .with(RULES_VERSION, &hours.version);
+    }
+    if let Some(consent) = results.consent.as_ref().map(|consent| consent.message()) {
+        outcome = outcome
+            .with(CONSENT, compliance(consent.allowed))
+            .with(CONSENT_MODE, &consent.mode)
+            .with(CONSENT_RULE, &consent.rule)
+            .with(CONSENT_REQUIRED, &consent.required)
+            .with(CONSENT_RECORDED, &consent.recorded)
+            .with(LINE_TYPE, &consent.line_type)
+            .with(CALL_KIND, call_kind([&consent.channel, &consent.purpose, &consent.technology]))
+            .with(RULES_VERSION, &consent.version);
+    }
+    outcome
+}
+
+/// Adds a tenant's policy settings, with the rules behind each version.
+pub fn with_settings(outcome: Outcome, options: &TenantOptions) -> Outcome {
+    let (policies, global) = (&options.policies, &options.global_rules);
+    outcome
+        .with(HOURS_MODE, policies.hours.as_str())
+        .with(CONSENT_MODE, policies.consent.as_str())
+        .with("policies", if policies.is_default() { String::new() } else { json(policies) })
+        .with("global_policy_rules", if global.is_empty() { String::new() } else { json(global) })
+}

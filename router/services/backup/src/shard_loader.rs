@@ -1,0 +1,248 @@
+//! Writes the contents of a backup to a cluster's shards, in batches. Each entry and block goes to the shard that owns
+//! it in the new cluster. All writes are idempotent.
+
+use std::collections::BTreeMap;
+
+use dnc_cluster::SharedCluster;
+use dnc_cluster::counting::shard_of;
+use dnc_core::block::{Block, BlockId};
+use dnc_core::command::{BlockEdit, MAX_BATCH, MAX_RUN_BYTES, SealSummary, ShardCommand, ShardRejection, ShardReply};
+use dnc_core::ids::{RegistryId, ShardId, VersionId};
+use dnc_core::record::{Record, Table};
+use dnc_optouts::suppress::{Format, RecordSplitter};
+use futures::{StreamExt, TryStreamExt};
+use tokio::time::Instant;
+
+use super::SHARD_TIMEOUT;
+use super::blocks::BlockDecoder;
+use super::change_log::{Erasures, Replay, entry_key};
+use super::error::Error;
+use super::lines::NameMap;
+use super::manifest::{BackupFile, Manifest};
+use super::progress::Progress;
+use super::store::{BackupStore, FileSource};
+
+/// How much is buffered before a write: entries by count, and blocks by size.
+const MAX_BUFFERED_ENTRIES: usize = 16_000;
+const MAX_BUFFERED_BLOCK_BYTES: usize = 16 << 20;
+const MAX_CONCURRENT_WRITES: usize = 16;
+/// An upper bound on the space that an entry or block takes in the Raft log in addition to its content.
+const ITEM_OVERHEAD_BYTES: usize = 256;
+
+/// Fills the shards of a cluster from a backup.
+pub struct ShardLoader<'a> {
+    /// The cluster to restore into.
+    pub cluster: &'a SharedCluster,
+    /// The backup location.
+    pub store: &'a BackupStore,
+    /// The backup to restore.
+    pub manifest: &'a Manifest,
+    /// Erased personal details, which must not be restored.
+    pub erasures: &'a Erasures,
+    /// Reports progress to the client.
+    pub progress: &'a Progress,
+    /// The shard count of `cluster`.
+    pub shards: u32,
+}
+
+// === impl ShardLoader ===
+
+impl ShardLoader<'_> {
+    /// Restores all entries of `table` from `file`.
+    pub async fn load_table(&self, table: Table, file: &BackupFile, names: &NameMap) -> Result<(), Error> {
+        self.progress.step("restoring", &file.name);
+        let mut source = self.store.read(self.manifest, file).await?;
+        let mut lines = RecordSplitter::new(Format::JsonLines);
+        let mut pending: Vec<(Record, usize)> = Vec::new();
+        let mut entries = 0;
+        while let Some(chunk) = source.next_chunk().await? {
+            lines.push(&chunk);
+            self.progress.advance(0, chunk.len() as u64);
+            while let Some((line_no, line)) = lines
+                .next_record()
+                .map_err(|error| Error::corrupt(&file.name, format!("line {} is not terminated", error.line)))?
+            {
+                let decoded = names.decode_line(table, line);
+                let record = decoded.map_err(|error| Error::corrupt(&file.name, format!("line {line_no}: {error}")))?;
+                pending.push((record, line.len()));
+                entries += 1;
+                if pending.len() >= MAX_BUFFERED_ENTRIES {
+                    self.write_records(std::mem::take(&mut pending)).await?;
+                }
+            }
+        }
+        if lines.remainder().is_some() || entries != file.entries {
+            return Err(Error::corrupt(&file.name, "its number of entries does not match the manifest"));
+        }
+        self.write_records(pending).await
+    }
+
+    /// Applies the change log and returns the number of changes.
+    pub async fn replay_changes(&self, replay: &Replay, names: &NameMap) -> Result<u64, Error> {
+        self.progress.step("restoring", "the change log");
+        let (mut segments, mut count) = (std::pin::pin!(replay.records()), 0);
+        // Deduplicate: an entry may change in several segments, but must appear only once in a command.
+        let mut pending: BTreeMap<_, Record> = BTreeMap::new();
+        while let Some(records) = segments.try_next().await? {
+            // An entry with an unknown tenant or registry is newer than the restored catalog, so it is past the
+            // recovery point.
+            for mut record in records.into_iter().filter(|record| names.can_resolve(record)) {
+                count += 1;
+                let is_removed = record.removal_mut().is_some_and(|removal| removal.is_some());
+                let existing = pending.entry(entry_key(&record)).or_insert_with(|| record.clone());
+                if is_removed || existing.removal_mut().is_some_and(|removal| removal.is_none()) {
+                    *existing = record;
+                }
+            }
+            if pending.len() >= MAX_BUFFERED_ENTRIES {
+                self.write_changes(std::mem::take(&mut pending).into_values()).await?;
+            }
+        }
+        self.write_changes(pending.into_values()).await?;
+        Ok(count)
+    }
+
+    async fn write_changes(&self, records: impl Iterator<Item = Record> + Send) -> Result<(), Error> {
+        self.write_records(records.map(|record| (record.size(), record)).map(|(size, record)| (record, size)).collect())
+            .await
+    }
+
+    /// Restores all blocks of a list version and seals it (marks it complete). Returns each shard's checksum and count.
+    pub async fn load_version(
+        &self,
+        registry: RegistryId,
+        version: VersionId,
+        mut source: FileSource,
+    ) -> Result<Vec<SealSummary>, Error> {
+        let name = source.name().to_owned();
+        self.progress.step("restoring", &name);
+        let mut decoder = BlockDecoder::default();
+        let (mut pending, mut bytes) = (Vec::new(), 0);
+        while let Some(chunk) = source.next_chunk().await? {
+            decoder.push(&chunk);
+            self.progress.advance(0, chunk.len() as u64);
+            while let Some((id, block)) =
+                decoder.next_block().map_err(|error| Error::corrupt(&name, error.to_string()))?
+            {
+                bytes += block.as_bytes().len() + ITEM_OVERHEAD_BYTES;
+                pending.push((id, block));
+                if bytes >= MAX_BUFFERED_BLOCK_BYTES {
+                    bytes = 0;
+                    self.write_blocks(registry, version, std::mem::take(&mut pending)).await?;
+                }
+            }
+        }
+        decoder.finish().map_err(|error| Error::corrupt(&name, error.to_string()))?;
+        self.write_blocks(registry, version, pending).await?;
+        self.progress.step("sealing", &name);
+        futures::stream::iter((0..self.shards).map(ShardId))
+            .map(|shard| self.seal(shard, registry, version))
+            .buffered(MAX_CONCURRENT_WRITES)
+            .try_collect()
+            .await
+    }
+
+    async fn write_records(&self, mut records: Vec<(Record, usize)>) -> Result<(), Error> {
+        records.iter_mut().for_each(|(record, _)| self.erasures.apply(record));
+        let shards = self.shards;
+        let shard_of = |record: &Record| match record {
+            Record::Suppression { number, .. } | Record::Exemption { number, .. } => {
+                ShardId(number.block().shard(shards))
+            }
+            Record::Counts { day, .. } => shard_of(*day, shards),
+        };
+        let count = records.len() as u64;
+        let sized = records.into_iter().map(|(record, bytes)| (shard_of(&record), bytes + ITEM_OVERHEAD_BYTES, record));
+        let commands = batch_by_shard(sized, MAX_BATCH).into_iter();
+        self.write(commands.map(|(shard, records)| (shard, ShardCommand::Restore { records })).collect()).await?;
+        self.progress.advance(count, 0);
+        Ok(())
+    }
+
+    /// Writes the blocks as edits to an empty version, because edits are idempotent and can be applied in any order.
+    async fn write_blocks(
+        &self,
+        registry: RegistryId,
+        version: VersionId,
+        mut blocks: Vec<(BlockId, Block)>,
+    ) -> Result<(), Error> {
+        let count = blocks.len() as u64;
+        blocks.sort_unstable_by_key(|(id, _)| *id);
+        let edit = |(block, add): (BlockId, Block)| {
+            let bytes = add.as_bytes().len() + ITEM_OVERHEAD_BYTES;
+            (ShardId(block.shard(self.shards)), bytes, BlockEdit { block, add, drop: Block::default() })
+        };
+        let command = |(shard, edits)| (shard, ShardCommand::Amend { registry, version, ancestry: Vec::new(), edits });
+        self.write(batch_by_shard(blocks.into_iter().map(edit), usize::MAX).into_iter().map(command).collect()).await?;
+        self.progress.advance(count, 0);
+        Ok(())
+    }
+
+    async fn write(&self, commands: Vec<(ShardId, ShardCommand)>) -> Result<(), Error> {
+        let writes = futures::stream::iter(commands).map(|(shard, command)| async move {
+            match self.cluster.write(shard, &command, Instant::now() + SHARD_TIMEOUT).await? {
+                ShardReply::Restored { .. } | ShardReply::Amended(_) => Ok(()),
+                // An earlier attempt already sealed this version. Its checksum is compared with the backup at the end.
+                ShardReply::Refused(ShardRejection::Sealed) => Ok(()),
+                ShardReply::Refused(reason) => Err(Error::Rejected { shard, reason }),
+                _ => Err(Error::Unexpected),
+            }
+        });
+        writes.buffer_unordered(MAX_CONCURRENT_WRITES).try_collect().await
+    }
+
+    async fn seal(&self, shard: ShardId, registry: RegistryId, version: VersionId) -> Result<SealSummary, Error> {
+        let command = ShardCommand::Seal { registry, version, ancestry: Vec::new() };
+        match self.cluster.write(shard, &command, Instant::now() + SHARD_TIMEOUT).await? {
+            ShardReply::Sealed(seal) => Ok(seal),
+            ShardReply::Refused(reason) => Err(Error::Rejected { shard, reason }),
+            _ => Err(Error::Unexpected),
+        }
+    }
+}
+
+/// Groups `(shard, size, item)` tuples into batches that fit one Raft log entry: at most `max_items` items and
+/// `MAX_RUN_BYTES`. Preserves the order within each shard.
+fn batch_by_shard<T>(items: impl Iterator<Item = (ShardId, usize, T)>, max_items: usize) -> Vec<(ShardId, Vec<T>)> {
+    let mut open: BTreeMap<ShardId, (Vec<T>, usize)> = BTreeMap::new();
+    let mut batches = Vec::new();
+    for (shard, size, item) in items {
+        let (batch, bytes) = open.entry(shard).or_default();
+        if batch.len() == max_items || (*bytes + size > MAX_RUN_BYTES && !batch.is_empty()) {
+            batches.push((shard, std::mem::take(batch)));
+            *bytes = 0;
+        }
+        batch.push(item);
+        *bytes += size;
+    }
+    batches.extend(open.into_iter().map(|(shard, (batch, _))| (shard, batch)));
+    batches
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn batches_preserve_items_and_order_within_limits(
+            items in proptest::collection::vec((0u32..4, 1usize..MAX_RUN_BYTES / 3), 0..60), max_items in 1usize..6,
+        ) {
+            let numbered = items.iter().enumerate().map(|(index, (shard, size))| (ShardId(*shard), *size, index));
+            let batches = batch_by_shard(numbered, max_items);
+            let mut seen: BTreeMap<ShardId, Vec<usize>> = BTreeMap::new();
+            for (shard, batch) in batches {
+                prop_assert!(!batch.is_empty() && batch.len() <= max_items);
+                prop_assert!(batch.iter().map(|index| items[*index].1).sum::<usize>() <= MAX_RUN_BYTES);
+                seen.entry(shard).or_default().extend(batch);
+            }
+            for (shard, indexes) in &seen {
+                prop_assert!(indexes.is_sorted(), "shard {shard}");
+                prop_assert!(indexes.iter().all(|index| items[*index].0 == shard.0));
+            }
+            prop_assert_eq!(seen.values().map(Vec::len).sum::<usize>(), items.len());
+        }
+    }
+}

@@ -1,0 +1,157 @@
+//! Converts webhooks and their delivery status to API messages.
+
+use dnc_clock::format_rfc3339;
+use dnc_cluster::cells;
+use dnc_core::cell::CellName;
+use dnc_core::ids::TenantId;
+use dnc_core::release::TENANT_ISOLATION;
+use dnc_core::tenant::Tenant;
+use dnc_core::webhook::{Direction, Inbound, Outbound, Webhook};
+use dnc_proto::v1;
+
+use super::activity::Activities;
+use super::deliver::{AUTO_PAUSED_PREFIX, CANNOT_START_PREFIX};
+use super::dispatch::{Deliveries, OngoingFailure};
+use super::send::content_type;
+use super::{Webhooks, filter_to_proto, providers, vicidial};
+use crate::Error;
+
+const NO_ROUTER_PROBLEM: &str = "no router delivers webhooks; check that the routers have secret_key_file";
+
+/// The stored delivery progress and inbound activity of all webhooks. Parts that could not be read are empty.
+#[derive(Default)]
+pub struct WebhookStatuses {
+    /// When deliveries stalled, if no router is delivering.
+    stalled_since_ms: Option<u64>,
+    deliveries: Option<Deliveries>,
+    inbound: Activities,
+}
+
+fn time_unless_zero(ms: u64) -> String {
+    if ms == 0 { String::new() } else { format_rfc3339(ms) }
+}
+
+impl WebhookStatuses {
+    pub fn describe(&self, tenant: &str, name: &str, webhook: &Webhook) -> v1::Webhook {
+        let proto = match &webhook.direction {
+            Direction::Inbound(inbound) => {
+                v1::Webhook { path: providers::path(tenant, name), ..self.describe_inbound(webhook, inbound) }
+            }
+            Direction::Outbound(outbound) => self.describe_outbound(webhook, outbound),
+        };
+        v1::Webhook { name: name.into(), ..proto }
+    }
+
+    fn describe_inbound(&self, webhook: &Webhook, inbound: &Inbound) -> v1::Webhook {
+        let activity = self.inbound.get(&webhook.id).cloned().unwrap_or_default();
+        let [(message_ms, last_message_outcome), (rejection_ms, last_refusal)] =
+            [activity.last_message, activity.last_refusal].map(Option::unwrap_or_default);
+        v1::Webhook {
+            kind: inbound.provider.as_str().into(),
+            state: "active".into(),
+            url: inbound.url.clone(),
+            scope: inbound.scope.clone(),
+            forward_url: inbound.options.forward_url.clone(),
+            last_message_at: time_unless_zero(message_ms),
+            last_message_outcome,
+            last_refusal_at: time_unless_zero(rejection_ms),
+            last_refusal,
+            refusals: activity.refusals,
+            ..v1::Webhook::default()
+        }
+    }
+
+    fn describe_outbound(&self, webhook: &Webhook, outbound: &Outbound) -> v1::Webhook {
+        let progress =
+            self.deliveries.as_ref().and_then(|value| value.progress.get(&webhook.id)).cloned().unwrap_or_default();
+        let stalled = self.stalled_since_ms.filter(|_| outbound.paused.is_none());
+        let stalled = stalled.map(|since_ms| OngoingFailure {
+            edition: webhook.edition,
+            since_ms,
+            why: NO_ROUTER_PROBLEM.into(),
+        });
+        let failing = [stalled, progress.failing, progress.resync_failing]
+            .into_iter()
+            .flatten()
+            .find(|failing| failing.edition == webhook.edition);
+        let (state, problem) = match (&outbound.paused, &failing) {
+            (Some(reason), _) => ("paused", reason.clone()),
+            (None, Some(failing)) => ("failing", failing.why.clone()),
+            (None, None) => (if self.deliveries.is_some() { "active" } else { "unknown" }, String::new()),
+        };
+        // Release 0.3 stores only the text of a problem, so these two prefixes are part of the stored format.
+        let problem_code = match (&outbound.paused, &failing) {
+            (Some(reason), _) if reason.starts_with(AUTO_PAUSED_PREFIX) => "gave_up",
+            (Some(_), _) => "paused",
+            (None, Some(_)) if self.stalled_since_ms.is_some() => "no_router",
+            (None, Some(failing)) if failing.why.starts_with(CANNOT_START_PREFIX) => "cannot_start",
+            (None, Some(_)) => "delivery_failed",
+            (None, None) => "",
+        };
+        let finished = progress.resync.filter(|resync| resync.next_page.is_none()).map(|resync| resync.id);
+        v1::Webhook {
+            kind: "outbound".into(),
+            url: outbound.url.clone(),
+            filter: Some(filter_to_proto(outbound.filter.clone())),
+            state: state.into(),
+            problem,
+            problem_code: problem_code.into(),
+            failing_since: failing.map(|failing| format_rfc3339(failing.since_ms)).unwrap_or_default(),
+            delivered: progress.delivered,
+            backlog: progress.backlog,
+            backlog_since: time_unless_zero(progress.oldest_ms),
+            parked: progress.parked,
+            missed_events_at: time_unless_zero(progress.missed_ms),
+            resyncing: outbound.options.resync.is_some() && outbound.options.resync != finished,
+            header_names: outbound.options.headers.as_ref().map(|(names, _)| names.clone()).unwrap_or_default(),
+            content_type: if outbound.options.vicidial.is_some() { "" } else { content_type(&outbound.options) }.into(),
+            vicidial: outbound.options.vicidial.as_ref().map(vicidial::settings_to_proto),
+            ..v1::Webhook::default()
+        }
+    }
+
+    fn describe_tenant<'a>(&'a self, tenant: &'a Tenant) -> impl Iterator<Item = v1::Webhook> + 'a {
+        tenant.webhooks.iter().map(|(name, webhook)| self.describe(&tenant.name, name, webhook))
+    }
+}
+
+impl Webhooks {
+    /// Lists a tenant's webhooks with their status.
+    pub async fn list(&self, tenant: TenantId) -> Result<v1::ListWebhooksResponse, Error> {
+        let status = self.status().await;
+        let tenant = self.cluster.snapshot().catalog.tenants.get(&tenant).cloned().ok_or(Error::NotReady)?;
+        Ok(v1::ListWebhooksResponse { webhooks: status.describe_tenant(&tenant).collect() })
+    }
+
+    /// Lists the webhooks of all tenants with their status.
+    pub async fn list_all(&self) -> Vec<(TenantId, v1::Webhook)> {
+        let snapshot = self.cluster.snapshot();
+        let tenants = || snapshot.catalog.tenants.values().filter(|tenant| !tenant.webhooks.is_empty());
+        let status = if tenants().next().is_some() { self.status().await } else { WebhookStatuses::default() };
+        tenants().flat_map(|tenant| status.describe_tenant(tenant).map(|webhook| (tenant.id, webhook))).collect()
+    }
+
+    pub(super) async fn status(&self) -> WebhookStatuses {
+        let level = self.cluster.snapshot().catalog.level;
+        let deliveries = async {
+            if level >= dnc_core::feed::LEVEL {
+                cells::read::<Deliveries>(&self.cluster, CellName::Deliveries).await.ok()
+            } else {
+                None
+            }
+        };
+        let inbound = async {
+            if level >= TENANT_ISOLATION {
+                cells::read(&self.cluster, CellName::InboundActivity).await.ok()
+            } else {
+                None
+            }
+        };
+        let (deliveries, inbound) = tokio::join!(deliveries, inbound);
+        WebhookStatuses {
+            stalled_since_ms: deliveries.as_ref().and_then(|(version, _)| self.stalled_since_ms(*version)),
+            deliveries: deliveries.map(|(_, value)| value),
+            inbound: inbound.map(|(_, value)| value).unwrap_or_default(),
+        }
+    }
+}

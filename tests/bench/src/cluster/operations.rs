@@ -1,0 +1,197 @@
+//! Timed cluster operations (imports, restarts and node rebuilds) and resource usage.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::ops::Sub;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use dnc_client::Client;
+use dnc_load::Credentials;
+use dnc_proto::v1;
+use dnc_tests::process::Process;
+use dnc_tests::wait::until;
+
+use super::{BenchCluster, RESPONSE_TIMEOUT, rest};
+
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long rebuilding a lost node's replicas may take.
+const REBUILD_TIMEOUT: Duration = Duration::from_secs(1_800);
+/// How long archiving the audit records of one measurement may take.
+const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(600);
+/// How long a restarted process may take to be ready.
+const READY_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// The memory and disk usage of one role's processes, in bytes.
+#[derive(Clone, Copy, Debug, Default, serde::Serialize)]
+pub struct ResourceUsage {
+    /// The largest resident memory of a process.
+    pub memory: u64,
+    /// The total resident memory of all processes.
+    pub memory_of_all: u64,
+    /// The largest peak resident memory of a process.
+    pub peak: u64,
+    /// The size of the largest data directory.
+    pub disk: u64,
+}
+
+/// CPU time used, by role.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct CpuTime {
+    /// The sum over all routers.
+    pub routers: Duration,
+    /// The sum over all nodes.
+    pub nodes: Duration,
+}
+
+// === impl CpuTime ===
+
+impl Sub for CpuTime {
+    type Output = CpuTime;
+
+    fn sub(self, before: CpuTime) -> CpuTime {
+        CpuTime { routers: self.routers - before.routers, nodes: self.nodes - before.nodes }
+    }
+}
+
+// === impl BenchCluster ===
+
+impl BenchCluster {
+    /// Force-imports a list file into the federal registry, and returns the time until the import was acknowledged.
+    /// Full lists are dated 2 days ago, so that all of today's changes are newer.
+    pub async fn import(&self, header: v1::ImportHeader, file: &Path) -> Result<Duration> {
+        let client = self.client()?;
+        let days: i32 = if header.format == "change" { 0 } else { 2 };
+        let list_date = dnc_tests::numbers::today().checked_sub(jiff::ToSpan::days(days))?.to_string();
+        let header = v1::ImportHeader { registry: "federal".into(), list_date, force: true, ..header };
+        let started = Instant::now();
+        client.import(header, &[file.to_path_buf()], |_| {}).await.context("import")?;
+        Ok(started.elapsed())
+    }
+
+    /// Archives all pending audit records, and returns the CPU time that this took.
+    pub async fn archive(&self) -> Result<Duration> {
+        let before = self.cpu_time()?;
+        // A search archives pending records first. Searching a period without records adds no other work.
+        let filter = Some(v1::AuditFilter { until: "2000-01-01".into(), ..v1::AuditFilter::default() });
+        let (client, search) = (self.client()?, v1::SearchAuditRequest { filter, ..v1::SearchAuditRequest::default() });
+        until(ARCHIVE_TIMEOUT, "all records to be archived", || async {
+            Ok((!client.search_audit(search.clone()).await?.behind).then_some(()))
+        })
+        .await?;
+        let cpu = self.cpu_time()? - before;
+        Ok(cpu.routers + cpu.nodes)
+    }
+
+    /// Fails unless the router has recorded checks and dropped no record.
+    pub async fn ensure_no_record_was_dropped(&self) -> Result<()> {
+        let metrics =
+            tokio::time::timeout(RESPONSE_TIMEOUT, rest::metrics(self.cluster.routers[0].http, &self.admin)).await??;
+        let has_outcome = |outcome| metrics.contains(&format!("dnc_audit_records_total{{outcome=\"{outcome}\"}}"));
+        ensure!(has_outcome("replicated") && !has_outcome("dropped"), "not all checks were recorded");
+        Ok(())
+    }
+
+    /// Returns the usage of the nodes and of the first router, in that order.
+    pub fn resource_usage(&self) -> Result<(ResourceUsage, ResourceUsage)> {
+        let nodes = self.cluster.nodes.iter().map(|node| {
+            Ok(ResourceUsage { disk: disk_usage(&self.node_data_dir(node.index))?, ..process_usage(node)? })
+        });
+        let merge = |a: ResourceUsage, b: ResourceUsage| ResourceUsage {
+            memory: a.memory.max(b.memory),
+            memory_of_all: a.memory_of_all + b.memory_of_all,
+            peak: a.peak.max(b.peak),
+            disk: a.disk.max(b.disk),
+        };
+        let nodes = nodes.collect::<Result<Vec<_>>>()?.into_iter().fold(ResourceUsage::default(), merge);
+        Ok((nodes, process_usage(&self.cluster.routers[0])?))
+    }
+
+    /// Returns the CPU time that routers and nodes have used so far.
+    pub fn cpu_time(&self) -> Result<CpuTime> {
+        let sum = |processes: &[Process]| processes.iter().map(Process::cpu_time).sum::<Result<Duration>>();
+        Ok(CpuTime { routers: sum(&self.cluster.routers)?, nodes: sum(&self.cluster.nodes)? })
+    }
+
+    /// Shuts down all processes gracefully. An instrumented binary writes its profile only on a clean exit.
+    pub async fn terminate(&mut self) -> Result<()> {
+        self.cluster.terminate_all(SHUTDOWN_TIMEOUT).await
+    }
+
+    /// Restarts all processes, and returns the time from starting them until all were ready.
+    pub async fn restart(&mut self) -> Result<Duration> {
+        self.terminate().await?;
+        let started = Instant::now();
+        self.cluster.processes().try_for_each(Process::spawn)?;
+        self.cluster.wait_ready(READY_TIMEOUT).await?;
+        Ok(started.elapsed())
+    }
+
+    /// Kills a node, deletes its data and restarts it. Returns the time from the restart until its replicas were
+    /// rebuilt.
+    pub async fn wipe_and_rebuild_node(&mut self, index: usize) -> Result<Duration> {
+        let id = self.cluster.node_id(index).await?;
+        let dir = self.node_data_dir(index);
+        let node = &mut self.cluster.nodes[index];
+        node.kill9()?;
+        fs::remove_dir_all(&dir).with_context(|| format!("delete {}", dir.display()))?;
+        fs::create_dir(&dir)?;
+        let started = Instant::now();
+        node.spawn()?;
+        let client = self.client()?;
+        // The node rejoins with a new ID. It can take over the lost replicas only after it has joined.
+        let plan = until(READY_TIMEOUT, "the lost node to be replaced", || async {
+            let request = v1::ReplaceNodeRequest { node: id, ..v1::ReplaceNodeRequest::default() };
+            Ok(client.replace_node(request).await.map(Some)?)
+        })
+        .await?;
+        let plan = plan.plan.context("the response has no plan")?;
+        let finished = until(REBUILD_TIMEOUT, "the replicas to be rebuilt", || async {
+            let history = client.plan_history().await?;
+            let entry = history.plans.into_iter().find(|entry| entry.plan_id == plan.plan_id);
+            Ok(entry.filter(|plan| plan.ended_at.is_some()))
+        })
+        .await?;
+        ensure!(finished.state == "done" && finished.dropped == 0, "the plan did not succeed: {finished:?}");
+        Ok(started.elapsed())
+    }
+
+    fn node_data_dir(&self, node: usize) -> PathBuf {
+        self.cluster.dir().join(format!("node-{node}"))
+    }
+
+    pub(super) fn client(&self) -> Result<Client> {
+        client(self.router_url(0), &self.admin)
+    }
+}
+
+pub(super) fn client(router: String, credentials: &Credentials) -> Result<Client> {
+    let client = Client::trusting([router], credentials.ca.as_ref()).context("create the client")?;
+    Ok(match &credentials.key {
+        Some(key) => client.with_key(key)?,
+        None => client,
+    })
+}
+
+fn process_usage(process: &Process) -> Result<ResourceUsage> {
+    let (memory, peak) = process.memory()?;
+    Ok(ResourceUsage { memory, memory_of_all: memory, peak, disk: 0 })
+}
+
+/// Returns the bytes allocated on disk for a directory tree.
+fn disk_usage(dir: &Path) -> Result<u64> {
+    use std::os::unix::fs::MetadataExt;
+    let mut bytes = 0;
+    for entry in fs::read_dir(dir).with_context(|| format!("list {}", dir.display()))? {
+        let entry = entry?;
+        bytes += match entry.metadata() {
+            Ok(metadata) if metadata.is_dir() => disk_usage(&entry.path())?,
+            Ok(metadata) => metadata.blocks() * 512,
+            // RocksDB may delete a file at any time.
+            Err(error) if error.kind() == ErrorKind::NotFound => 0,
+            Err(error) => return Err(error).with_context(|| format!("stat {}", entry.path().display())),
+        };
+    }
+    Ok(bytes)
+}

@@ -1,0 +1,225 @@
+//! Common mistakes at the command line do not make a number CLEAR, and do not go unreported.
+
+use std::os::unix::fs::PermissionsExt;
+
+use anyhow::{Context, Result, ensure};
+use dnc_tests::binary::dnc;
+use dnc_tests::cluster::DevCluster;
+use dnc_tests::ordinary::days_ago;
+use tempfile::TempDir;
+
+/// A number on the federal list, and two that are not.
+const LISTED: &str = "3125550100";
+const ANN: &str = "3125559001";
+const BOB: &str = "3125559002";
+
+/// Runs CLI commands against a `dnc dev` cluster that has a current federal list for area code 312.
+pub struct DevCli {
+    pub dev: DevCluster,
+    pub directory: TempDir,
+}
+
+impl DevCli {
+    pub async fn start() -> Result<Self> {
+        let directory = tempfile::tempdir()?;
+        let cli = Self { dev: DevCluster::start(&dnc()?, &directory.path().join("data")).await?, directory };
+        cli.write("federal.txt", &number_lines(100..140))?;
+        cli.run(&format!("import federal.txt --covers 312 --list-date {}", days_ago(20)))?;
+        Ok(cli)
+    }
+
+    pub fn write(&self, name: &str, text: &str) -> Result<()> {
+        Ok(std::fs::write(self.directory.path().join(name), text)?)
+    }
+
+    /// Runs `dnc <line>`, and returns whether it succeeded and its stdout and stderr. In `line`, `~` is a space within
+    /// an argument.
+    fn try_run(&self, line: &str) -> Result<(bool, String)> {
+        let mut command = std::process::Command::new(dnc()?);
+        command.args(line.split(' ').map(|word| word.replace('~', " "))).current_dir(&self.directory);
+        let output = command.env("DNC_ROUTER", format!("http://{}", self.dev.grpc())).output()?;
+        Ok((output.status.success(), String::from_utf8([output.stdout, output.stderr].concat())?))
+    }
+
+    pub fn run(&self, line: &str) -> Result<String> {
+        self.expect(line, true, "")
+    }
+
+    pub fn expect_output(&self, line: &str, expected: &str) -> Result<String> {
+        self.expect(line, true, expected)
+    }
+
+    pub fn expect_error(&self, line: &str, expected: &str) -> Result<String> {
+        self.expect(line, false, expected)
+    }
+
+    fn expect(&self, line: &str, should_succeed: bool, expected: &str) -> Result<String> {
+        let (succeeded, output) = self.try_run(line)?;
+        ensure!(
+            succeeded == should_succeed && output.contains(expected),
+            "dnc {line}: expected {should_succeed} and {expected:?}:\n{output}"
+        );
+        Ok(output)
+    }
+
+    pub fn check(&self, arguments: &str, verdict: &str) -> Result<String> {
+        self.run(&format!("check {arguments} --expect {verdict}"))
+    }
+}
+
+fn number_lines(range: std::ops::Range<u32>) -> String {
+    range.map(|line| format!("312555{line:04}\n")).collect()
+}
+
+#[tokio::test]
+async fn overlooked_registry_or_omitted_tenant_causes_no_false_clear() -> Result<()> {
+    let cli = DevCli::start().await?;
+    cli.run("tenant create east --holds federal=US")?;
+    cli.expect_output("registry create plaintiffs --type litigation", "tenant east has neither")?;
+    cli.write("plaintiffs.txt", ANN)?;
+    cli.run("import plaintiffs.txt --registry plaintiffs")?;
+    ensure!(cli.check(&format!("{ANN} --tenant east"), "unknown")?.contains("plaintiffs"));
+    cli.check(&format!("{BOB} --tenant east"), "clear")?;
+    cli.expect_output("tenant show east", "--declines plaintiffs")?;
+    cli.run("tenant update east --declines plaintiffs")?;
+    cli.check(&format!("{ANN} --tenant east"), "clear")?;
+    cli.run("tenant update east --holds plaintiffs=all")?;
+    cli.check(&format!("{ANN} --tenant east"), "listed")?;
+    cli.run("tenant update east --drops plaintiffs")?;
+    for enabled in [false, true] {
+        cli.run(&format!("registry update plaintiffs --enabled {enabled}"))?;
+        cli.check(&format!("{ANN} --tenant east"), "unknown")?;
+    }
+
+    cli.run(&format!("exempt grant {LISTED} --ground consent --since {} --granted-by web --tenant east", days_ago(9)))?;
+    let without_tenant =
+        cli.expect_output(&format!("exempt revoke {LISTED} --reason asked"), "tenant east has an exemption")?;
+    ensure!(without_tenant.contains("no tenant was given"), "{without_tenant}");
+    for tenant in ["east", "default"] {
+        let id = "--request-id 0b6f3c52-91d4-5e27-8a30-6c1e9f7d2b44";
+        cli.run(&format!("suppress add {BOB} --reason asked --added-by agent --tenant {tenant} {id}"))?;
+        cli.check(&format!("{BOB} --tenant {tenant}"), "listed")?;
+    }
+    cli.run("tenant update default --require-tenant true")?;
+    cli.expect_error(&format!("suppress add {ANN} --reason asked --added-by agent"), "name its tenant")?;
+
+    cli.run("suppress export opt-outs.csv --tenant east")?;
+    for name in ["data", "opt-outs.csv"] {
+        ensure!(
+            cli.directory.path().join(name).metadata()?.permissions().mode() & 0o007 == 0,
+            "{name} is world-readable"
+        );
+    }
+    cli.dev.stop().await
+}
+
+#[tokio::test]
+async fn no_spelling_of_a_brand_or_campaign_escapes_an_opt_out() -> Result<()> {
+    let cli = DevCli::start().await?;
+    let add = |number: &str, scope: &str| format!("suppress add {number} --reason asked --added-by agent --{scope}");
+    cli.run(&add(ANN, "brand Caf\u{e9}~Nord,~L.L.C."))?;
+    for (brand, verdict) in [("cafe\u{301}-nord", "listed"), ("[object~Object]", "listed"), ("Kafe~Nord", "clear")] {
+        cli.check(&format!("{ANN} --brand {brand}"), verdict)?;
+    }
+    cli.run("tenant update default --add-brand Cafe~Nord --add-brand Ridge")?;
+    cli.check(&format!("{ANN} --brand Kafe~Nord"), "listed")?;
+    cli.check(&format!("{ANN} --brand ridge~inc"), "clear")?;
+    cli.expect_error(&format!("suppress remove {ANN} --reason mistake --scope brand~Kafe~Nord"), "declared names")?;
+    cli.expect_output(&add(ANN, "brand Rigde"), "all brands")?;
+    cli.check(&format!("{ANN} --brand Ridge"), "listed")?;
+
+    cli.expect_output(&add(BOB, "campaign fall-roofing"), "FCC")?;
+    cli.check(&format!("{BOB} --campaign winter-roofing"), "clear")?;
+    cli.run("tenant update default --opt-outs-across-campaigns true")?;
+    cli.check(&format!("{BOB} --campaign winter-roofing"), "listed")?;
+    cli.dev.stop().await
+}
+
+#[tokio::test]
+async fn old_lists_are_not_redated_and_manually_added_litigators_persist() -> Result<()> {
+    let cli = DevCli::start().await?;
+    let reimport = format!("import federal.txt --covers 312 --list-date {} --force", days_ago(0));
+    cli.expect_output(&reimport, &format!("identical to the list dated {}", days_ago(20)))?;
+    ensure!(cli.check(ANN, "clear")?.contains(&days_ago(20).to_string()));
+    cli.expect_output(&format!("{reimport} --confirm-unchanged"), &format!(", dated {}", days_ago(0)))?;
+    cli.expect_error(
+        &format!("import federal.txt --covers 312 --list-date {} --confirm-unchanged", days_ago(-9)),
+        "future",
+    )?;
+
+    cli.write("il_Q1_2024.txt", &number_lines(100..141))?;
+    cli.expect_error(&format!("import il_Q1_2024.txt --covers 312 --list-date {}", days_ago(0)), "2024-03-31")?;
+    cli.run("registry create undated --type litigation")?;
+    cli.run(&format!("import federal.txt --registry undated --list-date {}", days_ago(9)))?;
+    cli.expect_output("import federal.txt --registry undated", "identical to the list dated")?;
+
+    cli.run("registry create plaintiffs --type litigation")?;
+    let import = |name: &str, text: &str, flags: &str| {
+        cli.write(name, text)?;
+        cli.try_run(&format!("import {name} --registry plaintiffs{flags}"))
+    };
+    let vendor = |days| format!("vendor_{}.csv", days_ago(days).strftime("%m-%d-%Y"));
+    ensure!(import(&vendor(5), &number_lines(9_002..9_050), "")?.0);
+    ensure!(!import(&vendor(300), &number_lines(9_003..9_050), "")?.0, "an older list replaced a newer one");
+    ensure!(import("by-hand.txt", &number_lines(9_001..9_003), " --add")?.0);
+    let (_, output) = import(&vendor(1), &number_lines(9_002..9_051), "")?;
+    ensure!(output.contains("2 numbers that were added"), "{output}");
+    cli.check(&format!("{ANN} {BOB}"), "listed")?;
+    cli.expect_output("import by-hand.txt --registry plaintiffs --remove", "1 of the numbers were not removed")?;
+    cli.check(ANN, "clear")?;
+    cli.check(BOB, "listed")?;
+    cli.expect_output("registry rollback plaintiffs", "no longer listed by plaintiffs: 0")?;
+    cli.expect_output("registry rollback plaintiffs", "no longer listed by plaintiffs: 1")?;
+    cli.expect_output("registry retire plaintiffs", "no longer listed by plaintiffs: 49")?;
+    cli.dev.stop().await
+}
+
+#[tokio::test]
+async fn consent_stays_withdrawn_and_rejected_file_reports_remaining_exemptions() -> Result<()> {
+    let cli = DevCli::start().await?;
+    let consents = |range, extra_rows: &str| {
+        format!(
+            "phone,consent_date\n{}{extra_rows}",
+            number_lines(range).replace('\n', &format!(",{}\n", days_ago(30)))
+        )
+    };
+    let import = |name: &str| format!("exempt import {name} --source crm --granted-by job --replace");
+    cli.write("monday.csv", &consents(100..140, ""))?;
+    cli.write("tuesday.csv", &consents(101..140, ""))?;
+    cli.run(&import("monday.csv"))?;
+    cli.check(LISTED, "clear")?;
+    cli.expect_output(
+        "tenant update default --exemption-max-age CRM=3 --exemption-max-age crm=3",
+        "source \"CRM\" yet",
+    )?;
+    cli.run(&import("tuesday.csv"))?;
+    cli.expect_output(&import("monday.csv"), "restore")?;
+    cli.check(LISTED, "listed")?;
+    cli.run(&(import("monday.csv") + " --restore-withdrawn"))?;
+    cli.check(LISTED, "clear")?;
+
+    cli.write("cut.csv", &consents(130..140, ""))?;
+    cli.expect_error(&import("cut.csv"), "30 exemptions that this file withdraws are STILL IN FORCE")?;
+    cli.write("bad.csv", &consents(102..140, "3125550101,last week\n"))?;
+    ensure!(cli.expect_error(&import("bad.csv"), "invalid date")?.contains("--withdrawals-only"));
+    cli.expect_error(&(import("bad.csv") + " --withdrawals-only"), "2 exemptions withdrawn")?;
+    cli.check(&format!("{LISTED} 3125550101"), "listed")?;
+    cli.run(&import("tuesday.csv"))?;
+    cli.check("3125550101", "clear").context("the corrected line should be imported")?;
+    cli.expect_error(&format!("exempt grant {LISTED} --ground consent --since 1988-05-02 --granted-by web"), "1991")?;
+    cli.dev.stop().await
+}
+
+#[tokio::test]
+async fn us_exemptions_do_not_apply_abroad_and_jurisdictions_are_validated() -> Result<()> {
+    let cli = DevCli::start().await?;
+    cli.expect_output("registry create sunshine --type state --jurisdiction Florida", "FL")?;
+    cli.expect_error("registry create typo --type state --jurisdiction Flordia", "jurisdiction")?;
+    cli.run("registry create tps --type federal --jurisdiction GB")?;
+    cli.write("tps.txt", "+442079460123\n")?;
+    cli.run(&format!("import tps.txt --registry tps --covers +44 --list-date {}", days_ago(1)))?;
+    cli.run(&format!("exempt grant +442079460123 --ground purchase --since {} --granted-by shop", days_ago(3)))?;
+    cli.check("+442079460123", "listed")?;
+    cli.expect_output("registry show tps -o json", "\"max_age_days\":28")?;
+    cli.dev.stop().await
+}
