@@ -55,7 +55,7 @@ fn main() -> Result<()> {
     fs::write(out.join("details.rs"), details::functions(&pool)?)?;
     fs::write(out.join("endpoints.rs"), endpoints::table(&operations)?)?;
     fs::write(out.join("shapes.rs"), shapes::statics(&operations)?)?;
-    fs::write(out.join("convert.rs"), json::enum_names(&pool)?)?;
+    fs::write(out.join("enum_names.rs"), json::enum_names(&pool)?)?;
     let macros = [handlers(&operations)?, exported_macro("client_methods", &client::methods(&operations)?)];
     fs::write(out.join("macros.rs"), macros.concat())?;
     let mut descriptors = compiler.file_descriptor_set();

@@ -30,7 +30,7 @@ pub mod v1 {
     pub use dnc_diagnostic::{Diagnostic, Param, TextList, Value as ParamValue};
 
     tonic::include_proto!("dnc.v1");
-    include!(concat!(env!("OUT_DIR"), "/convert.rs"));
+    include!(concat!(env!("OUT_DIR"), "/enum_names.rs"));
 
     /// Descriptors of `dnc.v1`, for gRPC reflection.
     pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/dnc_v1.bin"));
