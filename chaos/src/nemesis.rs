@@ -107,6 +107,11 @@ impl Nemesis {
         &self.cluster
     }
 
+    /// The scenario-specific workloads that have started so far.
+    pub fn workloads(&self) -> &Workloads {
+        &self.workloads
+    }
+
     /// Stops the scenario-specific workloads. Returns their findings, or `None` if there were no such workloads.
     pub async fn finish_workloads(&mut self) -> Result<Option<Findings>> {
         std::mem::take(&mut self.workloads).finish().await

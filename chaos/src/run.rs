@@ -169,6 +169,10 @@ async fn run_rounds(options: &RunOptions, nemesis: &mut Nemesis, workload: &Work
         {
             break;
         }
+        if nemesis.workloads().is_exhausted() {
+            print_line("  ending the run early: every prepared list version has been imported");
+            break;
+        }
         tokio::time::sleep(ROUND_PAUSE).await;
     }
     tokio::time::sleep(options.baseline).await;

@@ -75,10 +75,15 @@ impl ListWorkload {
         Ok(ListWorkload { routers: routers.to_vec(), tracker, version: 0, import_task: None, findings, stop, checkers })
     }
 
+    /// Whether every prepared version has been imported.
+    pub fn is_exhausted(&self) -> bool {
+        self.version + 1 == VERSIONS
+    }
+
     /// Starts importing the next version, and returns once it is being staged.
     pub async fn start_import(&mut self) -> Result<()> {
         ensure!(self.import_task.is_none(), "a version is already being loaded");
-        ensure!(self.version + 1 < VERSIONS, "all {VERSIONS} list versions are used; run for fewer minutes");
+        ensure!(!self.is_exhausted(), "all {VERSIONS} list versions are used");
         self.version += 1;
         self.tracker.mark_started(self.version);
         let files = version_files(&self.tracker, self.version);

@@ -109,6 +109,11 @@ impl Workloads {
         self.lists.as_mut().context("the workload should be initialized")?.start_import().await
     }
 
+    /// Whether a workload has no input left for another round.
+    pub fn is_exhausted(&self) -> bool {
+        self.lists.as_ref().is_some_and(ListWorkload::is_exhausted)
+    }
+
     /// Waits until the imported version is active.
     pub async fn wait_imported(&mut self) -> Result<()> {
         self.lists.as_mut().context("no list is being replaced")?.wait_imported().await
