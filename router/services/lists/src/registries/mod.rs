@@ -126,7 +126,7 @@ impl Registries {
 }
 
 /// Finds a registry by name, or else by numeric ID.
-fn find<'a>(catalog: &'a Catalog, name_or_id: &str) -> Option<&'a Registry> {
+pub(crate) fn find<'a>(catalog: &'a Catalog, name_or_id: &str) -> Option<&'a Registry> {
     catalog.registry_named(name_or_id).or_else(|| catalog.registries.get(&RegistryId(name_or_id.parse().ok()?)))
 }
 

@@ -244,12 +244,9 @@ impl Syncs {
         let _ = tokio::time::timeout_at(deadline, self.slots.acquire_many(all_slots)).await;
     }
 
-    /// Finds a registry by numeric ID, or else by name.
+    /// Finds a registry by name, or else by numeric ID.
     pub async fn find_registry(&self, name_or_id: &str) -> Result<Registry, Error> {
-        let find = |catalog: &dnc_core::catalog::Catalog| {
-            let by_id = name_or_id.parse().ok().and_then(|id| catalog.registries.get(&RegistryId(id)));
-            by_id.or_else(|| catalog.registry_named(name_or_id)).cloned()
-        };
+        let find = |catalog: &dnc_core::catalog::Catalog| crate::registries::find(catalog, name_or_id).cloned();
         let snapshot = self.cluster.wait_for(REGISTRY_WAIT_TIMEOUT, |catalog| find(catalog).is_some()).await;
         snapshot.ok().and_then(|snapshot| find(&snapshot.catalog)).ok_or(Error::UnknownRegistry)
     }

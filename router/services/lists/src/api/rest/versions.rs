@@ -7,7 +7,6 @@ use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use dnc_api::Call;
 use dnc_api::rest::{Params, Problem, RegistryPath, parameter_problem};
-use dnc_core::ids::RegistryId;
 use dnc_core::registry::Registry;
 use dnc_proto::v1;
 use serde::Deserialize;
@@ -102,8 +101,7 @@ pub async fn roll_back(
 #[allow(clippy::result_large_err)] // `Problem` is the REST error response, built once per request.
 fn find_registry(call: &Call, id: &str) -> Result<Registry, Problem> {
     let snapshot = call.cluster.snapshot();
-    let by_name = snapshot.catalog.registry_named(id);
-    let registry = by_name.or_else(|| snapshot.catalog.registries.get(&RegistryId(id.parse().ok()?)));
+    let registry = crate::registries::find(&snapshot.catalog, id);
     registry.cloned().ok_or_else(|| Problem::from_failure(&Error::UnknownRegistry))
 }
 

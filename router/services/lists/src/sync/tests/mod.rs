@@ -248,3 +248,11 @@ async fn file_name_pattern_selects_the_newest_state_list() {
     assert_eq!((record.outcome, record.added), (Outcome::Done, 3), "expected only the newest file: {record:?}");
     assert_eq!(texas().active_version().expect("active").1.coverage.oldest_list_date(), Some(days_ago(9)));
 }
+
+#[tokio::test]
+async fn numeric_name_takes_precedence_over_registry_id() {
+    let fixture = Fixture::new("file:///lists", options());
+    let name = fixture.registry().id.0.to_string();
+    fixture.fake.change(Change::CreateRegistry(dnc_core::catalog::NewRegistry::named(&name, RegistryKind::Partner)));
+    assert_eq!(fixture.syncs.find_registry(&name).await.expect("the registry exists").name, name);
+}
