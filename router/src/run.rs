@@ -60,8 +60,8 @@ pub enum Error {
     /// The settings are invalid.
     #[error("invalid router settings")]
     Options(#[from] BadOptions),
-    /// The key that encrypts list providers' credentials cannot be read.
-    #[error("failed to read the encryption key for provider API keys")]
+    /// The key that encrypts list providers' credentials, or the backup key, cannot be read.
+    #[error("failed to read an encryption key (secret_key_file or backup.key_file)")]
     Secrets(#[from] SecretKeyError),
     /// The initial admin API key cannot be read.
     #[error("failed to load the initial admin API key")]
@@ -308,7 +308,9 @@ async fn log_while_not_ready(
             catalog if !can_serve(catalog) => {
                 "the shards are not placed yet; the cluster is waiting for its first nodes"
             }
-            _ => "no node has reported its clock yet",
+            _ => {
+                "waiting for a node to report its clock, for the audit log, or for the search for an earlier cluster's backups"
+            }
         };
         warn!(?meta, ?nodes, "router is not ready: {reason}");
     }

@@ -78,7 +78,10 @@ impl Service {
                 Ok(wire::ShardQueryResponse { outcome: Some(Outcome::Answer(codec::encode(&response))), node })
             }
             Ok(Err(
-                error @ (ShardError::InvalidPosition | ShardError::WrongShard | ShardError::ResponseTooLarge(_)),
+                error @ (ShardError::InvalidPosition
+                | ShardError::WrongShard
+                | ShardError::ResponseTooLarge(_)
+                | ShardError::TooManyEvents(_)),
             )) => Err(Status::invalid_argument(error.to_string())),
             Ok(Err(error @ (ShardError::Starting | ShardError::ScanTimeout(_) | ShardError::NotSealed(..)))) => {
                 unavailable(error.to_string())

@@ -116,7 +116,7 @@ pub fn events_for_number(
             entries.extend(codec::decode::<FeedEntry>(value)?.events_for_number(position, tenant, number));
         }
         if entries.len() as u64 > MAX_PAGE_EVENTS {
-            Err(ShardError::ResponseTooLarge(entries.len()))
+            Err(ShardError::TooManyEvents(MAX_PAGE_EVENTS))
         } else {
             Ok(ControlFlow::Continue(()))
         }

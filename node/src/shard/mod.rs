@@ -100,6 +100,9 @@ pub enum ShardError {
     /// The response would exceed the size limit.
     #[error("the response would exceed {0} bytes: request fewer results")]
     ResponseTooLarge(usize),
+    /// One number has more retained events than fit in a response.
+    #[error("the response would exceed {0} events")]
+    TooManyEvents(u64),
     /// The scan reached its deadline after this many index entries.
     #[error("timed out after scanning {0} index entries")]
     ScanTimeout(u64),
