@@ -6,9 +6,11 @@ import re
 from datetime import date, datetime, timedelta, timezone
 from typing import Any
 
+import jsonschema_rs
 import schemathesis
 from hypothesis import strategies as st
 from schemathesis.core.failures import AcceptedNegativeData
+from schemathesis.openapi.checks import UseAfterFree
 
 # The shortest limit that counts bytes of UTF-8, where the document can only count characters.
 BYTES = 128
@@ -137,7 +139,7 @@ def filter_case(ctx, case):
 # Rules that the schema does not express, by reason and field (None: any field).
 REJECTIONS: dict[str, tuple[str, ...] | None] = {
     "invalid_header": ("headers",),
-    "conflicting_fields": ("until", "policy_warnings"),
+    "conflicting_fields": ("until", "policy_warnings", "global"),
     "missing_alternative": ("event_ids", "name"),
     "date_in_future": ("since", "calls"),
     "empty_patch": ("policies",),
@@ -163,13 +165,23 @@ def is_correct_rejection(status: int, problem: dict[str, Any]) -> bool:
     return fields is None or params.get("field") in fields
 
 
+def accepts_empty_object(case: schemathesis.Case) -> bool:
+    document = case.operation.schema.raw_schema
+    operation = document["paths"][case.operation.path][case.operation.method.lower()]
+    schema = operation["requestBody"]["content"][case.media_type]["schema"]
+    return jsonschema_rs.is_valid({**schema, "components": document["components"]}, {})
+
+
 @schemathesis.hook
 def filter_failure(ctx, failure, case, response):
     """No server listens at the lookup URLs of this test, so a 503 is the right response to a lookup."""
     if response.status_code in (400, 422) and response.content.startswith(b"{"):
         return not is_correct_rejection(response.status_code, response.json())
-    if case.body == [] and isinstance(failure, AcceptedNegativeData):
+    if case.body == [] and isinstance(failure, AcceptedNegativeData) and accepts_empty_object(case):
         # Every release reads [] as {}, which is how PHP encodes an empty map.
+        return False
+    if isinstance(failure, UseAfterFree) and case.method == "GET" and "/registries/{id}" in case.operation.path:
+        # DELETE retires a registry. It stays readable, because past results refer to it.
         return False
     return not (response.status_code == 503 and case.operation.path.endswith("/lookup"))
 

@@ -36,7 +36,8 @@ pub fn apply(
         return Err(InvalidField::new(
             "global",
             "applies only to rules and closures; each tenant has its own modes and defaults",
-        ));
+        )
+        .with_code("conflicting_fields"));
     }
     let settings = &mut options.policies;
     for (field, text, mode) in
