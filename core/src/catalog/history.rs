@@ -260,7 +260,7 @@ impl Catalog {
             let mut restore = |id, change: &dyn Fn(&mut Registry)| past.registries.get_mut(&id).map(change);
             match replaced {
                 PreviousValue::Settings(id, old) => {
-                    drop(restore(id, &|registry| registry.settings = Settings::clone(&old)))
+                    restore(id, &|registry| registry.settings = Settings::clone(&old));
                 }
                 PreviousValue::Active(id, old) => drop(restore(id, &|registry| registry.active = old)),
                 PreviousValue::NotRetired(id) => drop(restore(id, &|registry| registry.retired = false)),
