@@ -30,8 +30,7 @@ const MAX_REQUEST_BYTES: usize = 64 << 10;
 #[derive(clap::Args)]
 pub struct Witness {
     /// The log's public key, or a file that contains it.
-    #[arg(long, value_name = "KEY", value_parser = |text: &str| parse_public_key(text, Role::Log))]
-    #[arg(visible_alias = "public-key")]
+    #[arg(long = "public-key", visible_alias = "log", value_name = "KEY", value_parser = |text: &str| parse_public_key(text, Role::Log))]
     log: PublicKey,
     /// The witness's name, such as auditor.example/dnc.
     #[arg(long)]

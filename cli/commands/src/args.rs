@@ -27,7 +27,12 @@ pub struct ClientArgs {
     #[arg(long, value_name = "FILE", env = "DNC_KEY_FILE", help_heading = CONNECTION)]
     pub key_file: Option<PathBuf>,
     /// Connection timeout in seconds. Raise it to wait out a router restart.
-    #[arg(long, visible_alias = "connect-timeout", value_name = "SECONDS", env = "DNC_CONNECT_LIMIT")]
+    #[arg(
+        long = "connect-timeout",
+        visible_alias = "connect-limit",
+        value_name = "SECONDS",
+        env = "DNC_CONNECT_LIMIT"
+    )]
     #[arg(default_value = "1.5", value_parser = parse_seconds, help_heading = CONNECTION)]
     pub connect_limit: Duration,
     /// Output format.

@@ -68,7 +68,7 @@ pub struct ListImportArgs {
     mapping: Option<PathBuf>,
     /// Phone number column: its name, or its position if there is no header. Separate several with commas. Every row is
     /// then imported, regardless of flag columns.
-    #[arg(long, value_name = "NAME", default_value = "")]
+    #[arg(long = "phone-column", visible_alias = "csv-column", value_name = "NAME", default_value = "")]
     csv_column: String,
     /// Calling code for numbers that have none, such as 65.
     #[arg(long, value_name = "CODE", default_value_t = 0, hide_default_value = true)]

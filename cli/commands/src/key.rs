@@ -57,7 +57,7 @@ struct CreateArgs {
     role: Role,
     /// Create a cluster-wide key, which can act for any tenant and for the cluster itself. By default, a key belongs to
     /// one tenant.
-    #[arg(long, visible_alias = "cluster-wide")]
+    #[arg(long = "cluster-wide", visible_alias = "whole-cluster")]
     whole_cluster: bool,
     /// Time until the key expires, such as `90d` or `12h`. 0s means never.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "0s")]

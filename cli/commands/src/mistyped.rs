@@ -55,7 +55,7 @@ async fn unknown_name(kind: ResourceKind, arg_matches: &ArgMatches) -> Option<St
     let is_new = matches!(action, "create" | "add" | "add-inbound");
     let name_arg = (command == kind.as_str() && !is_new).then_some("name");
     let values_of = |id: &&str| flags.try_get_many::<String>(id).ok().flatten().into_iter().flatten().cloned();
-    // `--holds` and `--requires` take area codes after the name, or a keyword instead of it.
+    // `--subscribe` and `--requires` take area codes after the name, or a keyword instead of it.
     let name =
         |text: String| text.split('=').next().map(String::from).filter(|name| !KEYWORDS.contains(&name.as_str()));
     let mut names: Vec<String> = kind.arg_ids().iter().chain(&name_arg).flat_map(values_of).filter_map(name).collect();

@@ -51,7 +51,7 @@ pub struct ReportArgs {
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
     /// Time limit for reading the audit log, in seconds.
-    #[arg(long, visible_alias = "audit-timeout", value_name = "SECONDS", default_value_t = 3_600)]
+    #[arg(long = "audit-timeout", visible_alias = "audit-time-s", value_name = "SECONDS", default_value_t = 3_600)]
     audit_time_s: u32,
     /// Fail if records have expired, were erased, fall into a gap or are not archived yet, or if there is no audit log.
     #[arg(long)]

@@ -37,7 +37,7 @@ pub struct SyncArgs {
     #[arg(long)]
     wait: bool,
     /// Maximum time to wait, in seconds.
-    #[arg(long, visible_alias = "timeout", value_name = "SECONDS", default_value_t = 4 * 3_600)]
+    #[arg(long = "timeout", visible_alias = "limit", value_name = "SECONDS", default_value_t = 4 * 3_600)]
     limit: u64,
     /// Show the running sync, the next scheduled one and recent results, without starting a sync.
     #[arg(long, conflicts_with_all = ["kind", "wait"])]

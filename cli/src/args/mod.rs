@@ -18,7 +18,17 @@ pub struct Args {
 
 /// All commands and flags, with their help.
 pub fn grammar() -> clap::Command {
-    examples::add_to(Args::command())
+    examples::add_to(hide_empty_defaults(Args::command()))
+}
+
+/// An empty default means that the flag is optional, so `[default: ""]` tells the user nothing.
+fn hide_empty_defaults(command: clap::Command) -> clap::Command {
+    command
+        .mut_args(|arg| match arg.get_default_values() {
+            [value] if value.is_empty() => arg.hide_default_value(true),
+            _ => arg,
+        })
+        .mut_subcommands(hide_empty_defaults)
 }
 
 /// Server commands first, then client commands.
@@ -146,4 +156,19 @@ pub enum BackupCommand {
     /// It calls no webhook, and writes to neither the audit archive nor the backup location. Exit codes: 0 if the restored
     /// data is the same, 1 if it differs, 2 on failure.
     Drill(crate::drill::Drill),
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn help_shows_no_empty_default() {
+        let mut commands = vec![grammar()];
+        while let Some(mut command) = commands.pop() {
+            commands.extend(command.get_subcommands().cloned());
+            let help = command.render_long_help().to_string();
+            assert!(!help.contains(r#"[default: ""]"#), "{help}");
+        }
+    }
 }

@@ -17,7 +17,7 @@ use super::PopulationArgs;
 use super::population::Population;
 
 /// Generate lists of synthetic numbers to import before a benchmark. Run `dnc bench` with the same `--numbers`,
-/// `--areas` and `--seed`, so that it knows which numbers are listed.
+/// `--area-codes` and `--seed`, so that it knows which numbers are listed.
 #[derive(clap::Args)]
 pub struct Generate {
     #[command(flatten)]
@@ -70,7 +70,9 @@ pub fn run(args: &Generate) -> Result<ExitCode> {
                 args.out.display()
             ))?;
             output::line(format_args!("load them:     dnc import {}/*.txt", args.out.display()))?;
-            output::line(format_args!("then measure:  dnc bench --numbers {numbers} --areas {areas} --seed {seed}"))?;
+            output::line(format_args!(
+                "then measure:  dnc bench --numbers {numbers} --area-codes {areas} --seed {seed}"
+            ))?;
         }
     }
     Ok(ExitCode::SUCCESS)

@@ -39,7 +39,7 @@ pub struct PopulationArgs {
     #[arg(long, value_name = "N", default_value_t = 20_000_000)]
     numbers: u64,
     /// Area codes (such as 201,212), or a count of area codes starting at 201.
-    #[arg(long, visible_alias = "area-codes", value_name = "N|CODES", default_value = "25")]
+    #[arg(long = "area-codes", visible_alias = "areas", value_name = "N|CODES", default_value = "25")]
     areas: String,
     /// Random seed.
     #[arg(long, value_name = "SEED", default_value_t = 1)]
@@ -115,7 +115,7 @@ pub async fn run(args: BenchArgs) -> Result<ExitCode> {
 
 impl PopulationArgs {
     fn population(&self) -> Result<Population> {
-        let areas = population::parse_areas(&self.areas).map_err(|error| error.context("invalid --areas"))?;
+        let areas = population::parse_areas(&self.areas).map_err(|error| error.context("invalid --area-codes"))?;
         Population::new(self.seed, areas, self.numbers)
     }
 }

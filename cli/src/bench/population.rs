@@ -32,7 +32,7 @@ pub struct Population {
     numbers: u64,
 }
 
-/// Parses `--areas`: either a count (1 or 2 digits) or a comma-separated list of area codes.
+/// Parses `--area-codes`: either a count (1 or 2 digits) or a comma-separated list of area codes.
 pub fn parse_areas(text: &str) -> Result<Vec<u16>> {
     let parts: Vec<&str> = text.split(',').map(str::trim).collect();
     if let [count] = parts[..]
@@ -78,7 +78,7 @@ impl Population {
         let capacity = u64::from(population.block_count()) * u64::from(LINES_PER_BLOCK - 1);
         if population.areas.is_empty() || numbers == 0 || numbers > capacity {
             bail!(
-                "{} area codes can hold 1 to {capacity} listed numbers, not {numbers}; change --areas or --numbers",
+                "{} area codes can hold 1 to {capacity} listed numbers, not {numbers}; change --area-codes or --numbers",
                 population.areas.len()
             );
         }

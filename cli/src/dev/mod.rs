@@ -62,7 +62,12 @@ pub struct Flags {
     #[arg(long, value_name = "ID", env = "DNC_AUDIT_TAKE_OVER", conflicts_with = "no_audit")]
     audit_take_over: Option<String>,
     /// Back up every night and log every change to this location: file:///directory or s3://bucket/path (`backup.place`).
-    #[arg(long, value_name = "LOCATION", env = "DNC_BACKUP__PLACE")]
+    #[arg(
+        long = "backup-location",
+        visible_alias = "backup-place",
+        value_name = "LOCATION",
+        env = "DNC_BACKUP__PLACE"
+    )]
     backup_place: Option<String>,
     /// File with the keys that encrypt backups (`backup.key_file`).
     #[arg(long, value_name = "FILE", env = "DNC_BACKUP__KEY_FILE")]

@@ -15,7 +15,10 @@ pub type Commands = BTreeMap<String, Usage>;
 /// The flags and required arguments of a command.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
+    /// All flag names, including visible aliases.
     flags: BTreeSet<String>,
+    /// The flag that each alias stands for. Not stored.
+    aliases: BTreeMap<String, String>,
     /// Required arguments: flags by name, and all others as `<>`.
     required: Vec<String>,
     /// The usage line from the help output.
@@ -68,7 +71,10 @@ pub fn breaking_changes(before: &Commands, now: &Commands) -> Vec<String> {
         changes.extend(before.flags.difference(&now.flags).map(|flag| format!("dnc {path} {flag}: gone")));
         let mut previously_required = before.required.clone();
         for argument in &now.required {
-            match previously_required.iter().position(|previous| previous == argument) {
+            match previously_required
+                .iter()
+                .position(|previous| now.aliases.get(previous).unwrap_or(previous) == argument)
+            {
                 Some(index) => drop(previously_required.swap_remove(index)),
                 None => changes.push(format!("dnc {path}: {argument} is required now")),
             }
@@ -94,19 +100,38 @@ fn subcommands(help: &str) -> impl Iterator<Item = &str> {
     names.filter_map(|line| line.split_whitespace().next()).filter(|name| *name != "help")
 }
 
+/// Returns the names in the `[aliases: ...]` part of a flag's description.
+fn aliases(description: &str) -> impl Iterator<Item = &str> {
+    let list = description.split_once("[alias").and_then(|(_, rest)| rest.split(']').next());
+    list.unwrap_or_default().split([' ', ',']).filter(|word| word.starts_with("--"))
+}
+
 // === impl Usage ===
 
 impl Usage {
     fn from_help(help: &str) -> Usage {
         let flag = |line: &str| {
-            let line = line.strip_prefix("  ")?.trim_start();
+            // Lines of a description are indented further.
+            let line = line.strip_prefix("      ").or_else(|| line.strip_prefix("  "))?;
             let long = if line.starts_with("--") { line } else { line.strip_prefix('-')?.split_once(", ")?.1 };
             let name = long.split([' ', '=', '[', '.']).next()?;
             name.starts_with("--").then(|| name.to_owned())
         };
         let usage = help.lines().find_map(|line| line.strip_prefix("Usage: ")).unwrap_or_default();
         let usage = usage.split_once(' ').map_or("", |(_, rest)| rest);
-        Usage::new(help.lines().filter_map(flag).collect(), usage)
+        let mut descriptions: Vec<(String, String)> = Vec::new();
+        for line in help.lines() {
+            descriptions.extend(flag(line).map(|name| (name, String::new())));
+            if let Some((_, description)) = descriptions.last_mut() {
+                description.push_str(line);
+            }
+        }
+        let aliases: BTreeMap<String, String> = descriptions
+            .iter()
+            .flat_map(|(name, description)| aliases(description).map(|alias| (alias.to_owned(), name.clone())))
+            .collect();
+        let flags = descriptions.into_iter().map(|(name, _)| name).chain(aliases.keys().cloned()).collect();
+        Usage { aliases, ..Usage::new(flags, usage) }
     }
 
     fn new(flags: BTreeSet<String>, text: &str) -> Usage {
@@ -122,7 +147,7 @@ impl Usage {
                 required.push("<>".to_owned());
             }
         }
-        Usage { flags, required, text: text.to_owned() }
+        Usage { flags, aliases: BTreeMap::new(), required, text: text.to_owned() }
     }
 }
 
@@ -152,6 +177,14 @@ Options:
         assert_eq!(usage.flags, ["--help", "--output", "--reason"].map(str::to_owned).into());
         assert_eq!(usage.required, ["--reason", "<>"]);
         assert_eq!(subcommands(HELP).collect::<Vec<_>>(), ["list"]);
+    }
+
+    #[test]
+    fn renamed_flag_is_compatible_only_with_an_alias() {
+        let before = read("add | --why | add --why <TEXT> <NUMBER>").expect("the commands should parse");
+        let changes = |help: &str| breaking_changes(&before, &[("add".into(), Usage::from_help(help))].into());
+        assert_eq!(changes(HELP), ["dnc add --why: gone", "dnc add: --reason is required now"]);
+        assert_eq!(changes(&HELP.replace("Why", "Why [aliases:\n          --why]")), Vec::<String>::new());
     }
 
     #[test]

@@ -27,8 +27,7 @@ pub struct AuditPolicyArgs {
     #[arg(long)]
     shorten: bool,
     /// Place a legal hold, with this reason. No record expires or can be erased during the hold.
-    #[arg(long, value_name = "REASON", value_parser = clap::builder::NonEmptyStringValueParser::new())]
-    #[arg(visible_alias = "legal-hold")]
+    #[arg(long = "legal-hold", visible_alias = "hold", value_name = "REASON", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     hold: Option<String>,
     /// Lift the legal hold.
     #[arg(long, conflicts_with = "hold")]

@@ -39,10 +39,10 @@ pub struct VerifyArgs {
     #[arg(long, value_name = "FILE", requires = "path")]
     since: Vec<PathBuf>,
     /// Also decrypt and verify the archive's blocks, with this key file (the routers' audit.key_file).
-    #[arg(long, visible_alias = "decrypt-with", value_name = "FILE", requires = "path")]
+    #[arg(long = "decrypt-with", visible_alias = "open-with", value_name = "FILE", requires = "path")]
     open_with: Option<PathBuf>,
     /// Location of the archive's keys, if they are stored separately (the routers' audit.keys_place).
-    #[arg(long, visible_alias = "keys-location", value_name = "LOCATION", requires = "path")]
+    #[arg(long = "keys-location", visible_alias = "keys-place", value_name = "LOCATION", requires = "path")]
     keys_place: Option<String>,
     #[command(flatten)]
     client_args: ClientArgs,
@@ -114,7 +114,7 @@ impl VerifyArgs {
 
     fn verify_proof_file(&self, contents: &str, key: &PublicKey) -> Result<ExitCode> {
         if !self.since.is_empty() || self.open_with.is_some() || self.keys_place.is_some() {
-            bail!("--since, --open-with and --keys-place apply only to an archive, not to a proof file");
+            bail!("--since, --decrypt-with and --keys-location apply only to an archive, not to a proof file");
         }
         let Some(proofs) = Proof::decode_all(contents) else {
             let proof = Proof::decode(contents).map_err(|error| error.to_string());
@@ -218,7 +218,7 @@ impl VerifyArgs {
         let keys = match report.keys_checked || report.opened {
             true => "checked",
             false => {
-                "NOT checked, because none were found; lost keys and incomplete erasures go unnoticed. Pass --keys-place"
+                "NOT checked, because none were found; lost keys and incomplete erasures go unnoticed. Pass --keys-location"
             }
         };
         let counts = [

@@ -23,7 +23,7 @@ pub struct JoinArgs {
     /// Node to wait for: its ID, or the address that routers use to reach it (host:port).
     node: Option<String>,
     /// Maximum time to wait, in seconds.
-    #[arg(long, visible_alias = "timeout", value_name = "SECONDS", default_value_t = 300)]
+    #[arg(long = "timeout", visible_alias = "limit", value_name = "SECONDS", default_value_t = 300)]
     limit: u64,
     #[command(flatten)]
     client_args: ClientArgs,

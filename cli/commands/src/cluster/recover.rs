@@ -31,8 +31,8 @@ pub struct RecoverArgs {
     confirm: Option<String>,
     /// Reason for the recovery. It is stored permanently in the cluster's history.
     #[arg(
-        long,
-        visible_alias = "reason",
+        long = "reason",
+        visible_alias = "why",
         value_name = "TEXT",
         default_value = "the majority of replicas was permanently lost"
     )]

@@ -13,7 +13,7 @@ pub struct UpgradeArgs {
     hold: bool,
     /// Finalize the upgrade: raise the feature level as soon as all processes support the next one. This cannot be
     /// undone.
-    #[arg(long, visible_alias = "finalize")]
+    #[arg(long = "finalize", visible_alias = "let-go")]
     let_go: bool,
     #[command(flatten)]
     client_args: ClientArgs,

@@ -19,7 +19,7 @@ pub struct WaitArgs {
     #[arg(long)]
     pub wait: bool,
     /// Maximum time to wait, in seconds. The plan keeps running after that.
-    #[arg(long, visible_alias = "timeout", value_name = "SECONDS", default_value_t = 24 * 3_600)]
+    #[arg(long = "timeout", visible_alias = "limit", value_name = "SECONDS", default_value_t = 24 * 3_600)]
     pub limit: u64,
 }
 

@@ -40,7 +40,7 @@ pub struct ExemptImportArgs {
     #[arg(long, value_name = "NAME")]
     granted_by: String,
     /// Basis for the dates in the `since` column, for rows without a `ground` value.
-    #[arg(long, visible_alias = "basis", value_name = "BASIS", value_enum)]
+    #[arg(long = "basis", visible_alias = "ground", value_name = "BASIS", value_enum)]
     ground: Option<BasisArg>,
     /// Read a column of another name as a field, such as purchase_date=Closed. Repeatable.
     #[arg(long, value_name = "FIELD=COLUMN")]

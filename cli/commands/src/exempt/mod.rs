@@ -60,7 +60,7 @@ struct GrantArgs {
     /// Phone number.
     number: String,
     /// Basis of the exemption.
-    #[arg(long, visible_alias = "basis", value_name = "BASIS", value_enum)]
+    #[arg(long = "basis", visible_alias = "ground", value_name = "BASIS", value_enum)]
     ground: BasisArg,
     /// Date of the purchase, inquiry or consent.
     #[arg(long, value_name = "YYYY-MM-DD")]

@@ -54,7 +54,7 @@ struct FilterArgs {
     #[arg(long, value_name = "NAME", default_value = "")]
     source: String,
     /// Only exemptions with this basis.
-    #[arg(long, visible_alias = "basis", value_name = "BASIS", value_enum)]
+    #[arg(long = "basis", visible_alias = "ground", value_name = "BASIS", value_enum)]
     ground: Option<BasisArg>,
 }
 

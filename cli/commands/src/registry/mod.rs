@@ -77,13 +77,13 @@ struct UpdateArgs {
     /// Registry name or ID.
     registry: String,
     /// Fail if the registry has changed since this edition (resource version). By default, no edition is checked.
-    #[arg(long, visible_alias = "resource-version", value_name = "N", default_value_t = 0)]
+    #[arg(long = "resource-version", visible_alias = "edition", value_name = "N", default_value_t = 0)]
     edition: u64,
     /// Reset every setting that you omit to its default, except the provider's API key.
     #[arg(long)]
     replace: bool,
     /// Re-encrypt the provider's API key with the routers' newest secret key.
-    #[arg(long, visible_alias = "reencrypt-key")]
+    #[arg(long = "reencrypt-key", visible_alias = "renew-key")]
     renew_key: bool,
     #[command(flatten)]
     settings: SettingFlags,

@@ -40,10 +40,10 @@ pub struct SettingFlags {
     #[arg(long, value_name = "N")]
     keep_versions: Option<u32>,
     /// Largest percentage of a list or area code that an import may remove without being forced (default: 20).
-    #[arg(long, visible_alias = "max-shrink", value_name = "PERCENT|none", value_parser = parse_percent)]
+    #[arg(long = "max-shrink", visible_alias = "guard-shrink", value_name = "PERCENT|none", value_parser = parse_percent)]
     guard_shrink: Option<Percent>,
     /// Largest percentage by which an import may grow a list or area code without being forced (default: 100).
-    #[arg(long, visible_alias = "max-growth", value_name = "PERCENT|none", value_parser = parse_percent)]
+    #[arg(long = "max-growth", visible_alias = "guard-growth", value_name = "PERCENT|none", value_parser = parse_percent)]
     guard_growth: Option<Percent>,
     /// Months for which a purchase exempts a number as an established business relationship, or EBR (default: 18, or
     /// the jurisdiction's default).
@@ -59,7 +59,7 @@ pub struct SettingFlags {
     #[arg(long, value_name = "FILE")]
     mapping: Option<PathBuf>,
     /// CSV column that contains the phone number. Empty to detect it by its name.
-    #[arg(long, value_name = "NAME")]
+    #[arg(long = "phone-column", visible_alias = "csv-column", value_name = "NAME")]
     csv_column: Option<String>,
     /// Calling code for numbers that have none (default: 1).
     #[arg(long, value_name = "CODE")]
@@ -108,7 +108,7 @@ pub struct SettingFlags {
     #[arg(long, value_name = "AREAS", value_delimiter = ',', requires = "because")]
     waive: Vec<String>,
     /// Reason for the waiver.
-    #[arg(long, visible_alias = "reason", value_name = "REASON", requires = "waive")]
+    #[arg(long = "reason", visible_alias = "because", value_name = "REASON", requires = "waive")]
     because: Option<String>,
     /// Remove the waivers for these areas, or `all`.
     #[arg(long, value_name = "AREAS", value_delimiter = ',')]

@@ -38,7 +38,7 @@ pub struct ScrubArgs {
     #[arg(long)]
     verbatim: bool,
     /// The phone columns, as names or positions separated by commas. By default, they are detected.
-    #[arg(long, visible_alias = "phone-column", value_name = "COLUMNS")]
+    #[arg(long = "phone-column", visible_alias = "csv-column", value_name = "COLUMNS")]
     csv_column: Option<String>,
     /// Country code of numbers that have none.
     #[arg(long, value_name = "CODE", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=999))]

@@ -48,7 +48,7 @@ pub struct UploadArgs {
     #[arg(long, value_name = "UUID")]
     request_id: Option<Uuid>,
     /// Phone number columns, by name or position, separated by commas. Every row is read, whatever other columns say.
-    #[arg(long, value_name = "NAME")]
+    #[arg(long = "phone-column", visible_alias = "csv-column", value_name = "NAME")]
     csv_column: Option<String>,
     /// Calling code for numbers that have none, such as 44.
     #[arg(long, value_name = "CODE", default_value_t = 1)]

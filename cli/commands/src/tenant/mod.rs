@@ -73,12 +73,12 @@ struct UpdateArgs {
     /// Tenant name.
     name: String,
     /// Fail if the tenant has changed since this edition (resource version). By default, no edition is checked.
-    #[arg(long, visible_alias = "resource-version", value_name = "N", default_value_t = 0)]
+    #[arg(long = "resource-version", visible_alias = "edition", value_name = "N", default_value_t = 0)]
     edition: u64,
     #[command(flatten)]
     lists: SubscriptionFlags,
     /// Unsubscribe from a shared registry. Repeatable.
-    #[arg(long, visible_alias = "unsubscribe", value_name = "REGISTRY")]
+    #[arg(long = "unsubscribe", visible_alias = "drops", value_name = "REGISTRY")]
     drops: Vec<String>,
     #[command(flatten)]
     settings: SettingFlags,
@@ -90,7 +90,7 @@ struct UpdateArgs {
 struct SubscriptionFlags {
     /// Subscribe to a shared registry: federal=all, federal=201,202 or federal=TX. Also accepts `everything` and
     /// `nothing`. Repeatable.
-    #[arg(long, visible_alias = "subscribe", value_name = "REGISTRY=AREAS")]
+    #[arg(long = "subscribe", visible_alias = "holds", value_name = "REGISTRY=AREAS")]
     holds: Vec<String>,
     /// Require a registry to cover a number in these areas before it can be CLEAR: federal=US, dncl=CA or tx=214,512.
     /// Also accepts `nothing`. Repeatable.
@@ -259,7 +259,7 @@ impl SubscriptionFlags {
         Ok(match self.holds.as_slice() {
             [] => None,
             [only] if only == "everything" => Some(Holds { everything: true, registries: Vec::new() }),
-            values => Some(Holds { everything: false, registries: parse_registries("--holds (--subscribe)", values)? }),
+            values => Some(Holds { everything: false, registries: parse_registries("--subscribe", values)? }),
         })
     }
 

@@ -30,7 +30,7 @@ const RATE_WINDOW: Duration = Duration::from_secs(30);
 #[derive(clap::Args)]
 pub struct TopArgs {
     /// Refresh interval, in seconds.
-    #[arg(long, visible_alias = "interval", value_name = "SECONDS", default_value_t = 2)]
+    #[arg(long = "interval", visible_alias = "every", value_name = "SECONDS", default_value_t = 2)]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=3_600))]
     every: u64,
     #[command(flatten)]

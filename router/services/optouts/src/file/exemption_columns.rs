@@ -37,7 +37,7 @@ pub enum Column {
     Phone,
     /// The date of a purchase, inquiry or consent.
     Date(Basis),
-    /// A date whose basis comes from another column or from `--ground`.
+    /// A date whose basis comes from another column or from `--basis`.
     Since,
     Basis,
     /// Another field of the exemption: its label for the user, and its accessor.
